@@ -148,7 +148,7 @@ export class Cluster {
     const writer = new Writer(ports, options, writing, applier);
     const asMember = new MemberBackend({ state, conditional, writer, reader, lookups, voterTable });
     const absence = new Absence(ports.clock, peers, missedWrites);
-    const calling = { state, members, conditional, registers, formation, missedWrites, purges, absence };
+    const calling = { state, conditional, adopter: voting.adopter, formation, missedWrites, purges, absence };
     this.calls = new Calls(ports, { ...options, ttl }, calling, asMember);
     this.proxyWriter = new ProxyWriter(ports, writing, applier, receiver, timeoutMs);
 

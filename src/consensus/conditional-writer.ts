@@ -195,6 +195,7 @@ export class ConditionalWriter {
       requestId,
       isRepeat: isRepeat(requestId),
       holdSeconds: next?.holdSeconds,
+      lockSeconds: condition.isLock ? ttlSeconds : undefined,
       lastingSeconds: condition.unconfirmedSeconds || undefined,
       isData: passesBlocks(condition, value === undefined),
       isForced: condition.isForced,

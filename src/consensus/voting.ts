@@ -65,6 +65,7 @@ export class Voting {
         onForgotten: (key) => memory.release({ key }),
         onLockReplaced: (key) => void (this.adopter.mayRead && this.writer.lineage(key)),
         hasAllValues: () => this.adopter.cover === 'whole',
+        countsLocks: () => this.adopter.countsLocks,
       },
       peers.self.instance,
     );

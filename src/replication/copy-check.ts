@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
-import { type Decided, isLive, isLockUnder, LOWEST, type Told } from '../wire/votes.js';
+import { type Decided, isLive, isLockUnder, LOWEST, mayYieldToLock, type Told } from '../wire/votes.js';
 import { outcomeOf, type ReadOutcome } from './read-outcome.js';
 
 /** A write that is this recent may still be queued for a busy voter. */
@@ -38,6 +38,7 @@ export class CopyCheck {
   outcomeOf(replies: readonly Told[]): ReadOutcome | undefined {
     if (!this.#checkNewest(replies) || !this.#isHeld(replies)) return undefined;
     if (this.#entry === undefined) return { kind: 'absent', version: this.#version };
+    if (mayYieldToLock(replies, this.#entry.version)) return undefined;
     // A value that has expired meanwhile may have been replaced first.
     return this.#ports.clock.nowMs() < this.#entry.expiresAtMs ? outcomeOf(this.#entry) : undefined;
   }
@@ -85,10 +86,12 @@ export class CopyCheck {
   }
 }
 
-/** Whether the replies to a `look` show that no earlier vote has decided anything beyond this version. */
+/** Whether the replies to a `look` show that no earlier vote can have decided anything beyond this version. */
 export function showsNoVoteBeyond(replies: readonly Told[], version: Version): boolean {
   // A voter forgets a decision only after it has stored it.
-  return replies.every(({ accepted, held }) => !accepted && compareVersions(held?.version ?? LOWEST, version) <= 0);
+  return replies.every(
+    ({ accepted, fenceMs, held }) => !accepted && !fenceMs && compareVersions(held?.version ?? LOWEST, version) <= 0,
+  );
 }
 
 function newestIn({ decided, held }: Told): Decided | undefined {

@@ -139,6 +139,8 @@ export type ReplicaQuestion =
       readonly gone: readonly string[];
       readonly rival?: VoterList;
       readonly waitMs?: number;
+      /** Only for 0.10.0: see `CountingPeriod`. */
+      readonly countingMs?: number;
       readonly cover?: Cover;
     }
   | {
@@ -271,6 +273,7 @@ interface Replies {
     readonly testimony?: Testimony;
     readonly cover?: Cover;
     readonly waitMs?: number;
+    readonly countingMs?: number;
   };
   /** The highest promised ballot and any previously accepted proposal, or the responder's current voter list. */
   readonly succeed: {

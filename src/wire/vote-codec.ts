@@ -9,6 +9,7 @@ import {
   type ChangeOutcome,
   type Condition,
   KEEP_TTL,
+  MAX_HOLD_S,
   type NewValue,
   type PresentValue,
 } from './conditional-change.js';
@@ -23,6 +24,7 @@ import {
   orElse,
   type Parser,
   required,
+  type Shift,
   type Table,
   table,
 } from './field-table.js';
@@ -82,6 +84,7 @@ export const listName: Table<ListName> = table({ era, number });
 const list = optional('list', readVoterList, voterListFields);
 const next = optional('next', readVoterList, voterListFields);
 const waitMs = optional('wait', upTo(MAX_EXPIRY_MS));
+const countingMs = optional('counting', upTo(MAX_HOLD_S * 1000));
 const longestSeconds = optional('ttl', readSeconds);
 
 /** The instances of departed voters, which can come from the current voter list and the previous one. */
@@ -90,19 +93,27 @@ const gone = orElse(
   [],
 );
 
+/** Each row's fence, or 0. */
+const fences = optional('fences', listOf(MAX_REPLICA_ITEMS, upTo(MAX_EXPIRY_MS)));
+const fenceIn = (row: VoteRow): number => (row as VoteStep).fenceMs ?? 0;
+
 function writeRows(map: Record<string, unknown>, data: Uint8Array, rows: readonly VoteRow[], lossMs?: number): void {
   map['data'] = data;
   map['more'] = encodeMore(rows);
+  if (rows.some(fenceIn)) fences.write(rows.map(fenceIn), map);
   map['receipts'] = encodeReceipts(rows, lossMs);
 }
 
 function readRows<Row extends VoteRow>(
-  { data, more, receipts }: JsonObject,
+  map: JsonObject,
   decode: (bytes: unknown, byMs: number) => readonly Row[] | undefined,
-  byMs: number,
+  shift: Shift,
 ): { readonly rows: readonly Row[]; readonly lossMs: number | undefined } {
-  const rows = decode(data, byMs) ?? invalid('data');
+  const { data, more, receipts } = map;
+  const rows = decode(data, shift.decidedMs) ?? invalid('data');
   if (more !== undefined && !addMore(rows, more)) invalid('more');
+  for (const [at, fenceMs] of fences.read(map, shift)?.entries() ?? [])
+    if (fenceMs > 0) Object.assign(rows[at] ?? invalid('fences'), { fenceMs: fenceMs + shift.decidedMs });
   if (receipts === undefined) return { rows, lossMs: undefined };
   const lossMs = receipts instanceof Uint8Array ? addReceipts(rows, receipts) : undefined;
   return { rows, lossMs: (lossMs ?? invalid('receipts')) || undefined };
@@ -126,7 +137,7 @@ const steps: Field<readonly VoteStep[]> = {
     }
   },
   read: (map, shift) => {
-    const { rows } = readRows(map, decodeSteps, shift.decidedMs);
+    const { rows } = readRows(map, decodeSteps, shift);
     for (const [name, { read }] of STEP_FLAGS) {
       for (const at of read(map, shift) ?? []) if (rows[at]) rows[at][name] = true;
     }
@@ -145,7 +156,7 @@ const results: Field<readonly StepResult[]> = {
     writeRows(map, encodeResults(all), all, all.map(lossOf).find(Boolean));
   },
   read: (map, shift) => {
-    const { rows, lossMs } = readRows(map, decodeResults, shift.decidedMs);
+    const { rows, lossMs } = readRows(map, decodeResults, shift);
     const allWaits = waits.read(map, shift);
     if (allWaits === undefined && lossMs === undefined) return rows;
     return rows.map((row, at) =>
@@ -173,7 +184,7 @@ const page: Field<RegisterPage> = {
     pageEnd.write(value, map);
   },
   read: (map, shift) => {
-    const { rows: records, lossMs } = readRows(map, decodeRecords, shift.decidedMs);
+    const { rows: records, lossMs } = readRows(map, decodeRecords, shift);
     return { records, lossMs, ...pageEnd.read(map, shift) };
   },
 };
@@ -262,7 +273,14 @@ export const VOTE_TABLES: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     reply: table({ outcome }),
   },
   voters: {
-    question: table({ cover, waitMs, list, gone, rival: optional('rival', readVoterList, voterListFields) }),
+    question: table({
+      cover,
+      waitMs,
+      countingMs,
+      list,
+      gone,
+      rival: optional('rival', readVoterList, voterListFields),
+    }),
     reply: table({
       cover,
       isReady: boolean('ready'),
@@ -273,6 +291,7 @@ export const VOTE_TABLES: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       hasRival: flag('merging'),
       testimony: ifHas('past', testimony),
       waitMs,
+      countingMs,
     }),
   },
   succeed: {

@@ -18,7 +18,7 @@ export const NO_CHANGE_SUFFIX = '=';
 
 /** In a reported ballot's origin, marks a vote that the voter has copied, or has cast under an earlier list. */
 export const INHERITED_MARK = '+';
-/** Takes its place if the voter has copied the vote, and can't tell yet whether it was outdated. */
+/** Takes its place if the voter has copied the vote, and can't tell yet whether it was outdated. Only for 0.10.0. */
 export const COPIED_MARK = '++';
 
 /** A decision records at least this many previous versions, if the key has them. */
@@ -75,6 +75,11 @@ export interface VoteStep {
   readonly replacesValue?: boolean | undefined;
   /** Marks an offer that builds on a stored entry. If that entry was a decision, the offer lacks its receipts. */
   readonly isFromStore?: true | undefined;
+  /**
+   * The voter fences the key until this time. A `prepare` gives the expiry of the lock that it may propose. Other steps
+   * pass on the fence that the proposer has found, so that their votes aren't forgotten before that lock expires.
+   */
+  readonly fenceMs?: number | undefined;
 }
 
 /**
@@ -98,6 +103,8 @@ export type StepResult =
       readonly waitMs?: number | undefined;
       /** See `RegisterTable.lossMs`. Set only while it matters for a repeated call. */
       readonly lossMs?: number | undefined;
+      /** Set while the key is fenced. See `VoteStep.fenceMs`. */
+      readonly fenceMs?: number | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number }
@@ -110,6 +117,8 @@ export interface RegisterRecord {
   readonly key: string;
   readonly accepted?: Ballot | undefined;
   readonly decided?: Decided | undefined;
+  /** The latest expiry of any lock that may have been proposed for the key. */
+  readonly fenceMs?: number | undefined;
 }
 
 /** Whether the decision is a value that hasn't expired by `nowMs`. */
@@ -126,6 +135,24 @@ export function isAdopted({ version, former }: Decided): boolean {
 export function isLockUnder(decided: Decided | undefined, version: Version | undefined): decided is Decided {
   if (decided === undefined || version === undefined || !isLock(decided.version)) return false;
   return !isLock(version) && !isDeletion(version) && compareVersions(version, decided.version) > 0;
+}
+
+/** Returns the time until which a vote fences its key, or 0. */
+export function fenceOf({ decided, fenceMs = 0 }: Pick<RegisterRecord, 'decided' | 'fenceMs'>): number {
+  return decided !== undefined && isLock(decided.version) ? Math.max(fenceMs, decided.expiresAtMs) : fenceMs;
+}
+
+/**
+ * Whether a lock may still take the place of this stored value, although none of these voters has that lock. A plain
+ * write on a fenced key is safe from that only once a majority has accepted one later ballot.
+ */
+export function mayYieldToLock(told: readonly Told[], version: Version): boolean {
+  if (told.every(({ fenceMs }) => fenceMs === undefined) || isLock(version) || isDeletion(version)) return false;
+  if (told.some(({ decided }) => decided && !isAdopted(decided) && compareVersions(decided.version, version) === 0))
+    return false;
+  const ballot = told[0]?.accepted ?? LOWEST;
+  if (compareVersions(ballot, version) <= 0 || ballot.origin.includes(INHERITED_MARK)) return true;
+  return told.some(({ accepted = LOWEST }) => compareVersions(accepted, ballot) !== 0);
 }
 
 /** Returns how much longer somebody may hold the key through this decision. 0 or less means that nobody can. */

@@ -115,11 +115,11 @@ describe('replica channel', () => {
     accepted: version,
     decided,
     ...flags('keepsExpiry isFromStore'),
-    ...numbers('waitMs lossMs'),
+    ...numbers('waitMs lossMs fenceMs'),
   };
   const terms = numbers('capacity maxTtl');
   const range = { leaves: times(LEAVES, 1), cursor: key, ...terms, isBulk: true };
-  const roll = { list, gone: times(2 * MAX_LISTED_VOTERS, 'i'), waitMs: 1, cover: 'whole' };
+  const roll = { list, gone: times(2 * MAX_LISTED_VOTERS, 'i'), waitMs: 1, countingMs: 1, cover: 'whole' };
   const calls = [
     {
       kind: 'increment',

@@ -1,3 +1,4 @@
+import type { FenceSearch } from './fences.js';
 import type { Budget, PurgeSearch } from './purges.js';
 
 /** One exhaustive search. The models explain their bounds. */
@@ -107,6 +108,24 @@ export const QUICK_PURGES: readonly PurgeSearch[] = [
   ),
   purges('all voters restart', { restarts: 1 }, ['laptop'], 'a-restart-keeps-the-era'),
 ];
+
+function fences(voters: number, ...defects: FenceSearch['defects']): FenceSearch {
+  return { title: `a lock and a plain write on ${voters} voters`, voters, defects };
+}
+
+export const QUICK_FENCES: readonly FenceSearch[] = [
+  fences(
+    3,
+    'only-votes-fence-a-key',
+    'fenced-keys-are-forgotten',
+    'proposers-drop-the-fence',
+    'offers-may-drop-the-fence',
+    'new-voters-do-not-warn',
+  ),
+  fences(4, 'new-voters-copy-only-fences-with-votes', 'four-voters-take-lock-offers'),
+];
+
+export const LARGE_FENCES: readonly FenceSearch[] = [fences(5)];
 
 export const LARGE_PURGES: readonly PurgeSearch[] = [
   purges('two at once', { purges: 2 }, ['steps'], 'members-follow-two-purges'),

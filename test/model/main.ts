@@ -1,9 +1,10 @@
-// Checks the models of voting with Spin, and the model of purges.
+// Checks the models of voting with Spin, and the models of purges and fences.
 import { copyFileSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseFlags, runTool } from '../../scripts/lib/usage.js';
 import { needSpin, run } from '../deploy/support/programs.js';
-import { LARGE, LARGE_PURGES, QUICK, QUICK_PURGES, type Search } from './bounds.js';
+import { LARGE, LARGE_FENCES, LARGE_PURGES, QUICK, QUICK_FENCES, QUICK_PURGES, type Search } from './bounds.js';
+import { exploreFences, type FenceSearch } from './fences.js';
 import { explorePurges, type PurgeSearch } from './purges.js';
 
 const HELP = `npm run model [-- options]
@@ -41,6 +42,10 @@ function checkPurges(search: PurgeSearch): boolean {
   return report(search, explorePurges(search), (defect) => explorePurges(search, defect).fault === undefined);
 }
 
+function checkFences(search: FenceSearch): boolean {
+  return report(search, exploreFences(search), (defect) => exploreFences(search, defect).fault === undefined);
+}
+
 /** Prints a search's result, and then looks for its defects. Returns true if all is well. */
 function report<Defect extends string>(
   { title, defects = [] }: { readonly title: string; readonly defects?: readonly Defect[] },
@@ -68,6 +73,7 @@ function main(args: readonly string[]): number {
   const folder = join('build', 'model', large ? 'large' : 'quick');
   const results = [
     ...(large ? LARGE_PURGES : QUICK_PURGES).map(checkPurges),
+    ...(large ? LARGE_FENCES : QUICK_FENCES).map(checkFences),
     ...(large ? LARGE : QUICK).map((search, at) => check(search, join(folder, `${at}`))),
   ];
   return results.includes(false) ? 1 : 0;

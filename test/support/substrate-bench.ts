@@ -108,10 +108,7 @@ export class FakeCluster {
       },
     } satisfies Calls<'replica', 'receiveOfAttached'>,
     ttl: { maxSeconds: 600 } satisfies Calls<'ttl', 'maxSeconds'>,
-    calls: { read: (key) => this.readOf(key), locks: { knowsLock: () => false } } satisfies Calls<
-      'calls',
-      'read' | 'locks'
-    >,
+    calls: { read: (key) => this.readOf(key), storesLock: () => false } satisfies Calls<'calls', 'read' | 'storesLock'>,
   } as unknown as Cluster;
 
   #live(infos = this.members): Member[] {

@@ -52,13 +52,15 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     .map(([version, former, ttlSeconds, expiresAtMs, untilMs, parts]) => {
       return { version, former, ttlSeconds, expiresAtMs, untilMs, ...parts };
     });
+  // On the wire, 0 means that the key isn't fenced.
+  const fenceMs = moments.filter((ms) => ms > 0);
   const steps: fc.Arbitrary<VoteStep> = fc
     .tuple(
       fc.constantFrom('look', 'prepare', 'accept', 'commit'),
       keys,
       versions,
       optional(decided),
-      someOf({ withValue: flag, keepsExpiry: flag }),
+      someOf({ withValue: flag, keepsExpiry: flag, fenceMs }),
     )
     .map(([kind, key, ballot, of, flags]) => {
       return { kind, key, ballot, ...(of && { decided: of }), ...flags };
@@ -72,7 +74,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     replacesValue: fc.boolean(),
   });
   // On the wire, a wait of 0 means that the key isn't blocked.
-  const blocks = someOf({ waitMs: fc.integer({ min: 1 }) });
+  const blocks = someOf({ waitMs: fc.integer({ min: 1 }), fenceMs });
   const results: fc.Arbitrary<StepResult> = fc.oneof(
     fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const, { kind: 'unsaved' } as const),
     fc.constant({ kind: 'declined' } as const),
@@ -89,8 +91,13 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     }),
   );
   const records: fc.Arbitrary<RegisterRecord> = fc
-    .tuple(keys, optional(versions), optional(decided))
-    .map(([key, accepted, of]) => ({ key, ...(accepted && { accepted }), ...(of && { decided: of }) }));
+    .tuple(keys, optional(versions), optional(decided), someOf({ fenceMs }))
+    .map(([key, accepted, of, fence]) => ({
+      key,
+      ...(accepted && { accepted }),
+      ...(of && { decided: of }),
+      ...fence,
+    }));
   const voter = fc.record({ id: names, instance: instances, incarnation: moments, address: fc.constant('host:1') });
   const voters = fc.array(voter, { minLength: 1, maxLength: 7 });
   const gone = fc.array(instances, { maxLength: 10 });

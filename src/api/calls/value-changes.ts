@@ -71,7 +71,7 @@ export class ValueChanges {
 }
 
 /**
- * Says whether the voters must spare a lock, or break it. `LockGuard` checks plain writes. A creation can't replace a
+ * Says whether the voters must spare a lock, or break it. `PlainWrites` checks plain writes. A creation can't replace a
  * value. A holder names its version, and keeps the mark unless it deletes the key.
  */
 function lockRuleOf({ call, ttl, condition, isForced }: ChangeRequest): Condition | undefined {

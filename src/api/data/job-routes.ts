@@ -124,7 +124,7 @@ export class JobRoutes {
     try {
       if (call.each !== undefined) return await this.#runMany(call.each, { args: given, data, requestId }, request);
       const answer = await this.#run(call, { args: given, data, requestId }, ttl.value, request);
-      const isLock = answer.code === 'not_a_number' && this.#core.cluster.calls.locks.knowsLock(given.key ?? '');
+      const isLock = answer.code === 'not_a_number' && this.#core.cluster.calls.storesLock(given.key ?? '');
       return isLock ? refusal('key_is_lock', LOCK_TEXT) : answer;
     } finally {
       this.#parts.writes.end();

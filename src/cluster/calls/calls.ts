@@ -1,8 +1,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { textBytes } from '../../basics/text.js';
-import { compareVersions, isDeletion } from '../../basics/version.js';
+import { compareVersions, isDeletion, isLock } from '../../basics/version.js';
 import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
-import type { Formation } from '../../gossip/formation/formation.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { countersBy } from '../../ports/ports.js';
@@ -25,9 +24,8 @@ import {
 import type { RequestId } from '../../wire/request-id.js';
 import { MIN_TOLERANT_VOTERS } from '../../wire/voter-list.js';
 import type { Backend } from './backend.js';
-import { LockGuard, type LockGuardParts } from './lock-guard.js';
 import { Lookups, type LookupsParts, type Unsure } from './lookups.js';
-import { type OnWritten, PlainWrites } from './plain-writes.js';
+import { type OnWritten, PlainWrites, type PlainWritesParts } from './plain-writes.js';
 import { SharedReads } from './shared-reads.js';
 
 /** Maximum number of concurrent quorum reads. A page of a listing counts as one. */
@@ -39,8 +37,7 @@ interface CallsOptions extends WriterOptions, ReplicationOptions {
   readonly ttl: TtlRange;
 }
 
-interface CallsParts extends LookupsParts, LockGuardParts {
-  readonly formation: Pick<Formation, 'arrival'>;
+interface CallsParts extends LookupsParts, PlainWritesParts {
   readonly conditional: Pick<ConditionalWriter, 'isBacklogged'>;
 }
 
@@ -53,7 +50,6 @@ export class Calls {
   backend: Backend;
   /** Answers plain reads and listings while this node may lack values. */
   readonly lookups: Lookups;
-  readonly locks: LockGuard;
   readonly #store: ClusterPorts['store'];
   readonly #options: CallsOptions;
   readonly #parts: CallsParts;
@@ -69,11 +65,10 @@ export class Calls {
     const { metrics } = ports;
     this.backend = backend;
     this.lookups = new Lookups(ports, parts, this);
-    this.locks = new LockGuard(ports, parts, this);
     this.#store = ports.store;
     this.#options = options;
     this.#parts = parts;
-    this.#writes = new PlainWrites(ports, options, parts.formation, this);
+    this.#writes = new PlainWrites(ports, options, parts, this);
     this.#sharedReads = new SharedReads(ports.clock, (key) => this.backend.read(key));
     this.#changeBytes = new PendingValues(ports);
     this.#readOutcomes = countersBy(metrics, {
@@ -117,6 +112,12 @@ export class Calls {
   get weaknessOfWrites(): Weakness | undefined {
     const { weakness } = this;
     return weakness === 'upstream' ? undefined : weakness;
+  }
+
+  /** Whether this node's copy of the key is a lock. */
+  storesLock(key: string): boolean {
+    const version = this.#store.lastVersion(key);
+    return version !== undefined && isLock(version) && this.#store.get(key) !== undefined;
   }
 
   /** Starts a plain write. See `PlainWrites.begin`. */

@@ -2,7 +2,9 @@ import type { Entry } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import { textBytes } from '../../basics/text.js';
 import { compareVersions, isLock } from '../../basics/version.js';
+import type { ListAdopter } from '../../consensus/list/list-adopter.js';
 import type { Formation } from '../../gossip/formation/formation.js';
+import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters, countersBy, type Log } from '../../ports/ports.js';
@@ -10,50 +12,68 @@ import { within } from '../../ports/timers.js';
 import type { Lineage } from '../../ports/uplink.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
 import type { OnAttempt, PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
-import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
-import { bothWarnings, type LossWarning } from '../../wire/loss-warnings.js';
+import type { ChangeOutcome, Condition } from '../../wire/conditional-change.js';
+import { bothWarnings, type LossWarning, OVERTAKEN } from '../../wire/loss-warnings.js';
 import { MIN_FORMER } from '../../wire/votes.js';
 import type { HasBackend } from './backend.js';
-import type { LockGuard } from './lock-guard.js';
 
-type WritingNode = HasBackend & { readonly locks: LockGuard; change(asked: ConditionalChange): Promise<ChangeOutcome> };
+interface WritingNode extends HasBackend {
+  storesLock(key: string): boolean;
+  writeIf(
+    key: string,
+    bytes: Uint8Array,
+    ttlSeconds: number,
+    condition: Condition,
+    untilMs?: number,
+  ): Promise<ChangeOutcome>;
+}
+
+export interface PlainWritesParts {
+  readonly formation: Pick<Formation, 'arrival'>;
+  readonly state: OwnState;
+  readonly adopter: Pick<ListAdopter, 'isFenced' | 'rightToVote'>;
+}
+
+const SPARING_LOCK: Condition = { isData: true, sparesLock: true };
+const BREAKING_LOCK: Condition = { isData: true, isForced: true };
 
 /** @param entry the stored entry, or `undefined` if nothing was written */
 export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
 
 /**
- * Takes clients' plain writes to the backend. It limits them, refuses them for locks, and holds them back while the node
- * starts. If an ACK has a `LossWarning`, it confirms that the write wasn't lost before it answers the client.
+ * Takes clients' plain writes to the backend. It limits them, and holds them back while the node starts. If the key may
+ * be a lock, the voters decide the write instead. If an ACK has a `LossWarning`, it confirms that the write wasn't lost
+ * before it answers the client.
  */
 export class PlainWrites {
   readonly #clock: ClusterClock;
   readonly #log: Log;
   readonly #options: WriterOptions;
-  readonly #formation: Pick<Formation, 'arrival'>;
+  readonly #parts: PlainWritesParts;
   readonly #node: WritingNode;
   readonly #values: PendingValues;
-  /** Number of writes that are waiting for this node to find its peers, or are being checked for a lock or for loss. */
+  /** Number of writes that are waiting for this node to find its peers, or for a vote or a check for loss. */
   #held = 0;
   /**
-   * Counts the writes per key that may have replaced a lock. Further writes would keep the voters from restoring it.
-   * Bounded by `#held`.
+   * The latest check per key of a write that may have replaced a lock. Further writes wait for it, or they would replace
+   * the lock again each time that it is restored. Bounded by `#held`.
    */
-  readonly #overtaken = new Map<string, number>();
+  readonly #checks = new Map<string, Promise<unknown>>();
   readonly #outcomes;
   readonly #counters;
 
-  constructor(ports: ClusterPorts, options: WriterOptions, formation: Pick<Formation, 'arrival'>, node: WritingNode) {
+  constructor(ports: ClusterPorts, options: WriterOptions, parts: PlainWritesParts, node: WritingNode) {
     this.#clock = ports.clock;
     this.#log = ports.log;
     this.#options = options;
-    this.#formation = formation;
+    this.#parts = parts;
     this.#node = node;
     this.#values = new PendingValues(ports);
     this.#outcomes = countersBy(ports.metrics, {
       name: 'repram_writes_total',
       help: 'Client writes, by outcome.',
       label: 'outcome',
-      values: ['quorum', 'pending', 'full', 'overloaded', 'late', 'locked', 'unsure', 'refused'],
+      values: ['quorum', 'pending', 'full', 'overloaded', 'late', 'locked', 'unsure', 'unknown', 'refused'],
     });
     this.#counters = counters(ports.metrics, {
       repram_writes_rewritten_total:
@@ -96,54 +116,57 @@ export class PlainWrites {
 
   #begin(value: PlainValue, done: OnWritten): void {
     if (!this.#node.backend.hasCapacity(this.#held)) return done('overloaded', undefined);
-    const arrival = this.#formation.arrival(this.#options.writeTimeoutMs);
-    if (arrival === undefined) this.#checkForLock(value, done);
-    else void this.#holdFor(arrival, done, () => this.#checkForLock(value, done));
+    const waiting = this.#parts.formation.arrival(this.#options.writeTimeoutMs) ?? this.#checks.get(value.key);
+    if (waiting === undefined) this.#voteOrWrite(value, false, done);
+    else void this.#holdFor(waiting, done, (end) => this.#voteOrWrite(value, end === 'locked', done));
   }
 
-  #checkForLock(value: PlainValue, done: OnWritten): void {
-    const isLikely = this.#node.locks.knowsLock(value.key) || this.#overtaken.has(value.key);
-    if (value.isForced) return isLikely ? this.#breakLock(value, done) : this.#write(value, done);
-    if (isLikely || this.#node.locks.isInDoubt) this.#writeUnlessLocked(value, isLikely, done);
+  /** @param hasMetLock true if an earlier write of the key has just been lost to a lock */
+  #voteOrWrite(value: PlainValue, hasMetLock: boolean, done: OnWritten): void {
+    const isLock = hasMetLock || this.#node.storesLock(value.key);
+    if (isLock || (this.#parts.adopter.isFenced(value.key) && this.#canVote)) this.#vote(value, isLock, done);
     else this.#write(value, done);
   }
 
-  /** If the vote fails, a plain write still replaces the value here. */
-  #breakLock(value: PlainValue, done: OnWritten): void {
-    void this.#holdFor(this.#force(value), done, (entry) => (entry ? done('quorum', entry) : this.#write(value, done)));
-  }
-
-  /** Only a vote ends a lock. Returns `undefined` if it fails. */
-  async #force({ key, bytes, ttlSeconds, untilMs }: PlainValue): Promise<Entry | undefined> {
-    const change = { key, condition: { isForced: true, isData: true }, value: { bytes, ttlSeconds }, untilMs };
-    const outcome = await this.#node.change(change);
-    return outcome.kind === 'written' ? outcome.entry : undefined;
-  }
-
-  #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten, releases = 0): void {
-    void this.#holdFor(this.#node.locks.refusalOf(value.key, isLikely), done, (refusal) =>
-      refusal ? done(refusal, undefined) : this.#write(value, done, releases + Number(isLikely)),
-    );
+  get #canVote(): boolean {
+    const { majority, isCutOff } = this.#parts.state.now;
+    return majority === 'held' && !isCutOff;
   }
 
   /**
-   * @param releases how often a quorum has shown that the key's lock is gone. If a parent refused the write between two
-   *   such answers, its copy is outdated. That forces only this attempt, because a repeat may meet a newer lock
+   * Without a majority, this node still stores the write, as it does for any other key. Only a known lock prevents that.
+   *
+   * @param isLock true if the key is a lock as far as this node knows
    */
-  #write(value: PlainValue, done: OnWritten, releases = 0): void {
-    const attempt = releases > 1 ? { ...value, isForced: true } : value;
-    this.#attempt(attempt, (outcome, entry, lossWarning) => {
-      if (outcome === 'locked' && !attempt.isForced) this.#writeUnlessLocked(value, true, done, releases);
+  #vote(value: PlainValue, isLock: boolean, done: OnWritten): void {
+    void this.#holdFor(this.#decide(value), done, (outcome) => {
+      if (outcome.kind === 'written') done('quorum', outcome.entry);
+      else if (value.isForced || (outcome.kind === 'undecided' && !isLock)) this.#write(value, done);
+      else done(refusalFor(outcome), undefined);
+    });
+  }
+
+  #decide({ key, bytes, ttlSeconds, untilMs, isForced }: PlainValue): Promise<ChangeOutcome> {
+    return this.#node.writeIf(key, bytes, ttlSeconds, isForced ? BREAKING_LOCK : SPARING_LOCK, untilMs);
+  }
+
+  #write(value: PlainValue, done: OnWritten): void {
+    this.#attempt(value, (outcome, entry, lossWarning) => {
+      // The parent's copy of the lock may be outdated.
+      if (outcome === 'locked' && !value.isForced) this.#vote(value, true, done);
       else if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
         void this.#confirm(value, entry, lossWarning, done);
       else done(outcome, entry);
     });
   }
 
+  /** This node's own copy counts like an ACK, so it adds the warning that another voter would give for a fence. */
   #attempt(value: PlainValue, done: OnAttempt): void {
-    const own = this.#node.locks.warningFor(value.key);
-    const warned: OnAttempt = own ? (outcome, entry, theirs) => done(outcome, entry, bothWarnings(own, theirs)) : done;
-    this.#node.backend.write(value, warned);
+    const { adopter } = this.#parts;
+    this.#node.backend.write(value, (outcome, entry, lossWarning) => {
+      const mayMeetLock = adopter.isFenced(value.key) || adopter.rightToVote.lacksFences;
+      done(outcome, entry, mayMeetLock ? bothWarnings(lossWarning, OVERTAKEN) : lossWarning);
+    });
   }
 
   async #holdFor<Result>(waiting: Promise<Result>, done: OnWritten, next: (result: Result) => void): Promise<void> {
@@ -166,19 +189,14 @@ export class PlainWrites {
     const deadlineMs = entry.createdMs + this.#options.writeTimeoutMs;
     const repeating = this.#repeatIfLost(value, entry, lossWarning, deadlineMs);
     this.#held++;
-    if (lossWarning.isOvertaken) this.#countOvertaken(value.key, 1);
-    const confirmed = await within(this.#clock, repeating, deadlineMs - this.#clock.nowMs());
+    const checking = within(this.#clock, repeating, deadlineMs - this.#clock.nowMs());
+    if (lossWarning.isOvertaken) this.#checks.set(value.key, checking);
+    const confirmed = await checking;
+    if (this.#checks.get(value.key) === checking) this.#checks.delete(value.key);
     if (typeof confirmed === 'string') done(confirmed, undefined);
     else done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
     await repeating;
     this.#held--;
-    if (lossWarning.isOvertaken) this.#countOvertaken(value.key, -1);
-  }
-
-  #countOvertaken(key: string, change: 1 | -1): void {
-    const count = (this.#overtaken.get(key) ?? 0) + change;
-    if (count > 0) this.#overtaken.set(key, count);
-    else this.#overtaken.delete(key);
   }
 
   /** Repeats the write if it was lost. Returns the entry that took effect, or `undefined` if the outcome is unknown. */
@@ -190,7 +208,8 @@ export class PlainWrites {
   ): Promise<Entry | 'late' | 'locked' | undefined> {
     const fate = await fateOf(this.#clock, entry, lossWarning, (key) => this.#node.backend.lineage(key));
     if (fate === 'stands') return entry;
-    if (fate === 'locked') return value.isForced ? this.#force(value) : fate;
+    if (fate === 'locked' && !value.isForced) return fate;
+    if (fate === 'locked') return this.#decide(value).then((end) => (end.kind === 'written' ? end.entry : undefined));
     if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || !this.#node.backend.hasCapacity(0)) return undefined;
     this.#counters.repram_writes_rewritten_total.inc();
     return new Promise((resolve) => {
@@ -200,6 +219,19 @@ export class PlainWrites {
         else resolve(nextWarning === undefined ? next : this.#repeatIfLost(value, next, nextWarning, deadlineMs));
       });
     });
+  }
+}
+
+function refusalFor({ kind }: ChangeOutcome): WriteOutcome {
+  switch (kind) {
+    case 'locked':
+    case 'full':
+    case 'overloaded':
+    case 'late':
+    case 'unknown':
+      return kind;
+    default:
+      return 'unsure';
   }
 }
 

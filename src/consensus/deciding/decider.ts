@@ -13,8 +13,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import { backoffMs } from '../../ports/backoff.js';
 import type { KeyVersion } from '../../wire/requests.js';
 import { lookAt } from '../../wire/votes.js';
-import { type KeyState, lineageOf, stateOf } from './key-state.js';
-import { hasReplacedLock } from './lock-votes.js';
+import { hasReplacedLock, hasUnsettledValue, type KeyState, lineageOf, stateOf } from './key-state.js';
 import type { Polls } from './polls.js';
 import { needsVote, type Proposal, type ProposalResult, type WonVote } from './proposal.js';
 import { type DeciderPorts, expiresBetween, hasExpired, ProposalState, presentOf } from './proposal-state.js';
@@ -159,9 +158,11 @@ export class Decider {
     const askedMs = clock.nowMs();
     const outcome = await this.#polls.ask(withValue ? { ...lookAt(key), withValue } : lookAt(key), isData);
     if (outcome.kind !== 'majority') return undefined;
-    const { decided, isAgreed, newest } = stateOf(outcome.told);
+    const state = stateOf(outcome.told);
+    const { decided, isAgreed, newest } = state;
     const nowMs = clock.nowMs();
-    if (expiresBetween(newest, askedMs, nowMs) || hasReplacedLock({ decided, newest }, nowMs)) return undefined;
+    if (expiresBetween(newest, askedMs, nowMs)) return undefined;
+    if (hasReplacedLock(state, nowMs) || hasUnsettledValue(state, nowMs)) return undefined;
     const hasEnded = hasExpired(decided, nowMs);
     return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
   }

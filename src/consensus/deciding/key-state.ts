@@ -4,8 +4,10 @@ import {
   INHERITED_MARK,
   isAdopted,
   isLive,
+  isLockUnder,
   MAX_FORMER,
   MIN_FORMER,
+  mayYieldToLock,
   type Told,
   TRANSIT_MS,
   VOTE_TIMEOUT_MS,
@@ -25,6 +27,8 @@ export interface KeyState {
   readonly newest: Decided | undefined;
   /** Set if `newest` is such an entry, and some responding voters haven't stored it. */
   readonly isPartlyStored?: boolean;
+  /** Set if `newest` is a plain write that only a vote can protect from a lock. See `mayYieldToLock`. */
+  readonly isUnsettled?: boolean;
 }
 
 export function stateOf(told: readonly Told[]): KeyState {
@@ -50,7 +54,18 @@ export function stateOf(told: readonly Told[]): KeyState {
     isAgreed: isAgreed || same.some((each) => each.isDecided),
     newest: whole,
     isPartlyStored: isOverwritten && !told.every(({ held }) => isSame(stored.version, held?.version)),
+    isUnsettled: newest !== undefined && mayYieldToLock(told, newest.version),
   };
+}
+
+/** Whether the highest vote is a live lock, and a plain write has taken its place in a store. */
+export function hasReplacedLock({ decided, newest }: KeyState, nowMs: number): boolean {
+  return isLockUnder(decided, newest?.version) && isLive(decided, nowMs);
+}
+
+/** Whether the key has a value that must not be reported without a vote, because a lock may still replace it. */
+export function hasUnsettledValue({ newest, isUnsettled }: KeyState, nowMs: number): boolean {
+  return isUnsettled === true && newest !== undefined && isLive(newest, nowMs);
 }
 
 /** On an open network, a node may cut its copy short to the roots' TTL limit. That must not end the value for all. */

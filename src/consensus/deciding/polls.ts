@@ -1,5 +1,5 @@
 import { majorityOf } from '../../basics/majority.js';
-import { compareVersions, isLock } from '../../basics/version.js';
+import { compareVersions } from '../../basics/version.js';
 import { isAvailable } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
@@ -8,8 +8,8 @@ import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { type Cover, electorsOf, haveAllValues, isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
 import { lookAt, withBytes } from '../../wire/votes.js';
-import { lacksBytes, stateOf } from './key-state.js';
-import { hasReplacedLock, standingOfLock } from './lock-votes.js';
+import { standingOfLock } from './counted-locks.js';
+import { hasReplacedLock, lacksBytes, stateOf } from './key-state.js';
 import { OwnLink } from './own-link.js';
 import { type Asking, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
@@ -302,11 +302,16 @@ export class Polls {
     return outcome.kind === 'silent' || outcome.kind === 'lacking' ? outcome.kind : undefined;
   }
 
-  /** Another voter may have the value's bytes, or settle whether a replaced lock is in force. */
+  /** Another voter may have the value's bytes, or settle a count of the votes for a replaced lock. */
   #wantsMore({ kind, withValue }: VoteStep, told: readonly Told[], needed: number): boolean {
     if (withValue && lacksBytes(stateOf(told), this.#clock.nowMs())) return true;
     if (kind !== 'prepare' || standingOfLock(told, needed) !== 'in doubt') return false;
-    return hasReplacedLock(stateOf(told), this.#clock.nowMs());
+    return hasReplacedLock(stateOf(told), this.#clock.nowMs()) && this.countsLocks;
+  }
+
+  /** See `CountingPeriod`. */
+  get countsLocks(): boolean {
+    return this.#adopter.countsLocks;
   }
 
   /** See `VoterTable.listedMs`. */
@@ -376,14 +381,11 @@ export class Polls {
     const isCheapToTell = (link: VoterLink): boolean => holders.includes(link) || (isSmall && !link.isStillSilent);
     const told = this.#links.filter((link) => this.#isAvailable(link) && isCheapToTell(link));
     for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
-    // A voter must know a lock before its holder does, or it would let a plain write break it.
-    if (isLock(decided.version))
-      void Promise.resolve().then(() => this.hurryCommits(told.filter((link) => !holders.includes(link))));
     return told.map(({ voter }) => voter.id);
   }
 
-  hurryCommits(links: readonly VoterLink[] = this.#links): void {
-    for (const link of links) link.hurry?.();
+  hurryCommits(): void {
+    for (const link of this.#links) link.hurry?.();
   }
 
   #isAvailable({ voter }: VoterLink): boolean {
@@ -439,8 +441,8 @@ export class Polls {
 
 const NO_BYTES = new Uint8Array(0);
 
-function acceptOf({ key, ballot, decided, keepsExpiry }: VoteStep): VoteStep {
-  return { kind: 'accept', key, ballot, decided, keepsExpiry };
+function acceptOf({ key, ballot, decided, keepsExpiry, fenceMs }: VoteStep): VoteStep {
+  return { kind: 'accept', key, ballot, decided, keepsExpiry, fenceMs };
 }
 
 /**

@@ -39,8 +39,18 @@ import {
 import type { Registers } from '../memory/registers.js';
 import { isOutdatedLock, replacedLockMs, withHoldOf } from '../memory/replaced-locks.js';
 import { REMEMBERED_MS } from '../memory/retention.js';
-import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
-import { hasReplacedLock, standingOfLock, stateWithoutLocks } from './lock-votes.js';
+import { standingOfLock, stateWithoutLocks } from './counted-locks.js';
+import {
+  adopted,
+  formerOf,
+  hasReplacedLock,
+  hasUnsettledValue,
+  isSame,
+  type KeyState,
+  lacksBytes,
+  lineageOf,
+  stateOf,
+} from './key-state.js';
 import type { PollOutcome, Polls } from './polls.js';
 import {
   needsVote,
@@ -57,6 +67,11 @@ export interface DeciderPorts extends Pick<Ports, 'rng' | 'assertions'> {
   readonly clock: ClusterClock;
   readonly registers: Pick<Registers, 'look' | 'withValue'>;
 }
+
+/** On more voters, the two promises of an offer are no majority, and a new voter could miss their fence. */
+const MAX_VOTERS_FOR_LOCK_OFFERS = 3;
+/** A lock may expire this long after the fence that was promised for it. Voters keep a fence for twice as long. */
+const FENCE_SLACK_MS = REMEMBERED_MS / 2;
 
 /** Why another attempt is needed. `at-once` means retry without backoff. */
 type Again = PollOutcome['kind'] | 'at-once';
@@ -108,6 +123,12 @@ export class ProposalState {
   #blockedMs = 0;
   /** The latest cluster time at which one of those voters may have lost decisions. */
   #lossMs = 0;
+  /** See `Proposal.lockSeconds`. */
+  #lockSeconds: number | undefined;
+  /** The fence that this attempt has asked the voters to promise, or 0. */
+  #promisedFenceMs = 0;
+  /** The latest fence among their answers. */
+  #foundFenceMs: number | undefined;
   #isBusy = false;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
@@ -118,6 +139,7 @@ export class ProposalState {
     this.#proposal = proposal;
     this.#needsValue = proposal.isSmall === true;
     this.#passesBlocks = proposal.isData === true;
+    this.#lockSeconds = proposal.lockSeconds;
     this.#startMs = ports.clock.monotonicMs();
   }
 
@@ -152,7 +174,7 @@ export class ProposalState {
   offer(): Promise<ProposalResult | Again> | undefined {
     const { clock, registers } = this.#ports;
     if (!this.#polls.takesOffers || needsVote(this.#proposal)) return undefined;
-    const { decided: last, held, isDecided } = registers.look(this.#key);
+    const { decided: last, held, isDecided, fenceMs } = registers.look(this.#key);
     if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
     if (replacedLockMs(last, newest, clock.nowMs()) > 0) return undefined;
@@ -163,7 +185,14 @@ export class ProposalState {
     const receipts = new Receipts(last, clock.clusterMs());
     const plan = this.#proposal.plan(present, newest !== undefined, 0, receipts);
     if (!this.#isChange(plan, present !== undefined)) return undefined;
+    const offersLock = plan !== 'nothing' && plan.isLock === true;
+    if (offersLock && this.#voterCount > MAX_VOTERS_FOR_LOCK_OFFERS) return undefined;
+    this.#foundFenceMs = fenceMs;
     return this.#offer({ newest, present, plan, receipts }, newest !== last || undefined);
+  }
+
+  get #voterCount(): number {
+    return this.#polls.list?.voters.length ?? 0;
   }
 
   #isChange(plan: ProposedValue, isInUse: boolean): plan is Change['plan'] {
@@ -174,9 +203,9 @@ export class ProposalState {
     const [{ clock }, { newest, present, receipts }] = [this.#ports, change];
     const [now, least] = [{ ms: clock.clusterMs(), logical: 0 }, this.#leastAfter(newest)];
     const ballot = this.#ballotAbove(compareReadings(least, now) > 0 ? least : now);
-    const { key, decided, keepsExpiry } = this.#acceptStep(ballot, change);
+    const { key, decided, keepsExpiry, fenceMs } = this.#acceptStep(ballot, change);
     const replacesValue = present !== undefined;
-    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue, isFromStore } as const;
+    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue, isFromStore, fenceMs } as const;
     // Checked after the ballot is chosen, because the process can freeze between any two lines.
     if (clock.isPast(this.#proposal.untilMs)) return undefined;
     if (isShareable(ballot) || this.#isTooLong(step) || (step.decided.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES)
@@ -201,20 +230,26 @@ export class ProposalState {
     this.#history = MAX_FORMER;
     const ballot = this.#ballotAbove(this.#above);
     const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
-    const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot), this.#passesBlocks), list);
+    const prepare = this.#prepareStep(ballot);
+    this.#promisedFenceMs = prepare.fenceMs ?? 0;
+    const promises = this.#heard(await this.#polls.ask(prepare, this.#passesBlocks), list);
     if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
     if (promises.kind === 'waiting' && !this.isOpen) return promises;
     if (promises.kind !== 'majority') return promises.kind;
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
-    this.#blockedMs = promises.told.reduce((longestMs, { waitMs = 0 }) => Math.max(longestMs, waitMs), 0);
-    this.#lossMs = promises.told.reduce(
-      (latestMs, { lossMs = 0 }) => Math.max(latestMs, lossMs),
-      list?.era.sinceMs ?? 0,
-    );
-    const state = stateOf(promises.told);
-    if (hasReplacedLock(state, this.#ports.clock.nowMs())) return this.#settleLock(ballot, promises.told, askedMs);
-    const lost = promises.told.length === list?.voters.length ? this.#lostIn(state) : undefined;
+    return this.#buildOn(ballot, promises.told, askedMs);
+  }
+
+  /** Continues an attempt once a majority has promised its ballot. */
+  #buildOn(ballot: Ballot, told: readonly Told[], askedMs: number): Promise<ProposalResult | Again> | ProposalResult {
+    this.#blockedMs = Math.max(...told.map(({ waitMs = 0 }) => waitMs));
+    this.#lossMs = Math.max(this.#polls.list?.era.sinceMs ?? 0, ...told.map(({ lossMs = 0 }) => lossMs));
+    this.#foundFenceMs = Math.max(...told.map(({ fenceMs = 0 }) => fenceMs)) || undefined;
+    const state = stateOf(told);
+    if (hasReplacedLock(state, this.#ports.clock.nowMs()))
+      return this.#polls.countsLocks ? this.#countLock(ballot, told, askedMs) : this.#restoreLock(ballot, state);
+    const lost = told.length === this.#voterCount ? this.#lostIn(state) : undefined;
     if (lost === undefined) return this.#propose(ballot, state, askedMs);
     const waitMs = holdLeftMs(lost, this.#ports.clock.nowMs());
     // The stored copies of a value may simply expire a little before its votes.
@@ -225,13 +260,19 @@ export class ProposalState {
     return this.#propose(ballot, { decided, isAgreed: false, newest: decided }, askedMs);
   }
 
-  /** Continues an attempt that has found a lock under a plain write. See `lock-votes`. */
-  async #settleLock(ballot: Ballot, told: readonly Told[], askedMs: number): Promise<ProposalResult | Again> {
-    const standing = standingOfLock(told, majorityOf(this.#polls.list?.voters.length ?? 0));
-    const state = standing === 'void' ? stateWithoutLocks(told) : stateOf(told);
-    const { decided: lock, newest: plain } = state;
-    if (standing === 'in force' && !this.#needsValue) return this.#askForValue();
-    if (standing !== 'in force' || !lock?.bytes || !plain) return this.#propose(ballot, state, askedMs);
+  /** Only for 0.10.0: see `counted-locks`. */
+  #countLock(ballot: Ballot, told: readonly Told[], askedMs: number): Promise<ProposalResult | Again> {
+    const standing = standingOfLock(told, majorityOf(this.#voterCount));
+    if (standing === 'in force') return this.#restoreLock(ballot, stateOf(told));
+    return this.#propose(ballot, standing === 'void' ? stateWithoutLocks(told) : stateOf(told), askedMs);
+  }
+
+  /**
+   * Puts the lock back, under a version above the plain write's. That write wasn't confirmed: the fence made its origin
+   * ask the voters first, and a vote in its favour would now outrank the lock.
+   */
+  async #restoreLock(ballot: Ballot, { decided: lock, newest: plain }: KeyState): Promise<Again> {
+    if (lock?.bytes === undefined || plain === undefined) return this.#askForValue();
     if (!this.#mayFollow(ballot, plain)) return 'at-once';
     const value = { bytes: lock.bytes, ttlSeconds: KEEP_TTL, holdSeconds: lock.holdSeconds, isLock: true } as const;
     const restored = this.#value(ballot, { ...lock, untilMs: Math.max(lock.untilMs, plain.untilMs) }, value);
@@ -326,18 +367,20 @@ export class ProposalState {
    * Otherwise the outcome would be unknown.
    */
   #prepareStep(ballot: Ballot): VoteStep {
-    const step = { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue } as const;
+    const nowMs = this.#ports.clock.nowMs();
+    const fenceMs = this.#lockSeconds && nowMs + this.#lockSeconds * 1000;
+    const step = { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue, fenceMs } as const;
     const { ttlSeconds } = this.#proposal;
     if (ttlSeconds === undefined || this.isOpen) return step;
     const holdSeconds = holdOf(ttlSeconds, this.#proposal.holdSeconds);
-    const expiresAtMs = this.#ports.clock.nowMs() + ttlSeconds * 1000;
+    const expiresAtMs = nowMs + ttlSeconds * 1000;
     const decided = { version: ballot, former: [], ttlSeconds, holdSeconds, expiresAtMs, untilMs: expiresAtMs };
-    return { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue, decided };
+    return { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue, fenceMs, decided };
   }
 
   /**
    * Returns the earlier attempt of this proposal that succeeded, if any. An attempt succeeded if it is the last
-   * accepted value or one of that value's predecessors. A lock doesn't count if a plain write has replaced it for good.
+   * accepted value or one of that value's predecessors. A lock doesn't count if `counted-locks` has given it up.
    */
   #fateOfEarlier({ decided, newest }: KeyState): AcceptRequest | 'unknown' | undefined {
     const [first] = this.#asked;
@@ -388,8 +431,10 @@ export class ProposalState {
   }
 
   /** If no voter has a value to announce, a recall's vote would only leave a register that can't be forgotten. */
-  #mustVote({ decided, isAgreed }: KeyState): boolean {
+  #mustVote(state: KeyState): boolean {
+    const { decided, isAgreed } = state;
     if (this.isOpen || this.#proposal.isConcluding || this.#proposal.isRepeat) return true;
+    if (hasUnsettledValue(state, this.#ports.clock.nowMs())) return true;
     return this.#proposal.isToBeTold === true && (decided !== undefined || !isAgreed);
   }
 
@@ -400,7 +445,7 @@ export class ProposalState {
    * A stored entry may stand for a later decision that its voter has forgotten. Unless a majority has stored it,
    * accepting the older state would erase that decision on the voters that have only accepted it. Nor may
    * the older state erase a claim that blocked voters have missed. And a replaced lock must gain no votes, because
-   * they would make it look in force.
+   * `counted-locks` would take it to be in force.
    */
   #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
@@ -446,6 +491,10 @@ export class ProposalState {
       this.#obstacle = { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
       return this.isOpen ? 'at-once' : this.#obstacle;
     }
+    if (isLock(decided.version) && decided.expiresAtMs > this.#promisedFenceMs + FENCE_SLACK_MS) {
+      this.#lockSeconds = decided.ttlSeconds;
+      return 'at-once';
+    }
     this.#asked.push({ decided, former: present, receipts });
     const votes = await this.#accept(ballot, decided, keepsExpiry);
     if (votes.kind === 'majority') return this.#win(step, change, votes.holders);
@@ -475,7 +524,7 @@ export class ProposalState {
     this.#proposal.sign?.(receipts, next, present);
     const decided = withReceipts(next, receipts.textAt(ballot.ms));
     const keepsExpiry = (plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL) || undefined;
-    return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
+    return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry, fenceMs: this.#foundFenceMs };
   }
 
   #isTooLong({ decided: { version, ttlSeconds, holdSeconds = ttlSeconds } }: WonVote['step']): boolean {
@@ -520,7 +569,8 @@ export class ProposalState {
 
   async #accept(ballot: Ballot, decided: Decided | undefined, keepsExpiry = false): Promise<PollOutcome> {
     this.valueBytes = decided?.bytes?.byteLength ?? 0;
-    const [step, { list }] = [{ kind: 'accept', key: this.#key, ballot, decided } as const, this.#polls];
+    const step = { kind: 'accept', key: this.#key, ballot, decided, fenceMs: this.#foundFenceMs } as const;
+    const { list } = this.#polls;
     return this.#heard(await this.#polls.ask(keepsExpiry ? { ...step, keepsExpiry } : step), list);
   }
 

@@ -41,11 +41,13 @@ export interface Proposal {
   /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
   readonly holdSeconds?: number | undefined;
+  /** Set if `plan` may choose a lock: its TTL, as far as that is known. The voters fence the key for as long. */
+  readonly lockSeconds?: number | undefined;
   /** If set, `nothing` leaves a lasting deletion for at least this long, even if the key has no value. */
   readonly lastingSeconds?: number | undefined;
   /** Set if the proposal may pass a block, like a plain write. It still waits if `plan` chooses a value with a hold. */
   readonly isData?: boolean | undefined;
-  /** Set if the change may end the hold of a lock that a plain write has replaced. */
+  /** Set if the change may end the hold of a lock that a plain write has replaced. Only for `counted-locks`. */
   readonly isForced?: boolean | undefined;
   /**
    * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.
@@ -90,7 +92,7 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `late`: the deadline has passed, or `onRefused` gave up. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
- * - `lost`: no voter has the value's bytes, or a plain write has replaced a lock. But it may be held for `waitMs` longer.
+ * - `lost`: no voter has the value's bytes, or a count couldn't restore a lock. But it may be held for `waitMs` longer.
  *   Nothing has changed.
  * - `too-long`: the value would be held for `seconds`, which the voter list doesn't allow. Nothing has changed.
  *

@@ -27,6 +27,8 @@ export interface VotersView {
   /** How long this node must still wait for old claims to expire before it grants any. */
   readonly waitMs: number;
   readonly cover: Cover | undefined;
+  /** See `CountingPeriod`. */
+  readonly countsLocks: boolean;
   /** See `Purges.lapses`. A poll from before the last lapse may rest on a deleted value, and must fail. */
   readonly lapses: number;
   readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit' | 'pauseMs'>;

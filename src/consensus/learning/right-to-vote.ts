@@ -103,6 +103,12 @@ export class RightToVote {
     return this.#term?.scope === 'all' && this.#term.cover !== undefined && this.cover !== 'lacking';
   }
 
+  /** Whether this process is a new voter that hasn't copied the previous voters' fences yet. */
+  get lacksFences(): boolean {
+    const term = this.#term;
+    return term !== undefined && term.scope !== 'all' && term.keptCover === undefined;
+  }
+
   /** See `Term.awaited`. */
   get awaited(): readonly string[] {
     return this.#term?.awaited ?? [];

@@ -30,6 +30,7 @@ import type { Blocked } from '../memory/blocks.js';
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import type { FormerVoter } from '../memory/claims-record.js';
 import { type Verdict, verdictOn } from './adoption.js';
+import { CountingPeriod } from './counting-period.js';
 import { HandOvers } from './hand-overs.js';
 import { type ElectorView, Succession } from './succession.js';
 import { VoterNews } from './voter-news.js';
@@ -67,6 +68,7 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly handOvers: HandOvers;
   readonly #parts: VoterParts;
   readonly #peers: Peers;
+  readonly #counting: CountingPeriod;
   /** Monotonic time at which this process last gave up a list that it was on. */
   #listedMs = Number.NEGATIVE_INFINITY;
   /** See `Testimony.hasMerged`. */
@@ -77,6 +79,7 @@ export class ListAdopter implements VotersView, ElectorView {
     this.#parts = parts;
     this.#peers = peers;
     this.memory = memory;
+    this.#counting = new CountingPeriod(clock, peers);
     this.news = new VoterNews(clock, peers);
     this.handOvers = new HandOvers(clock, peers, this);
     this.succession = new Succession(parts, this);
@@ -196,7 +199,18 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
   mayOvertake(key: string, version: Version): boolean {
-    return version.ms <= this.rightToVote.votingSinceMs || this.#parts.registers.mayOvertake(key, version);
+    const { votingSinceMs, lacksFences } = this.rightToVote;
+    return lacksFences || version.ms <= votingSinceMs || this.#parts.registers.mayOvertake(key, version);
+  }
+
+  /** Whether this voter knows of a fence on the key. */
+  isFenced(key: string): boolean {
+    return this.#parts.registers.table.isFenced(key);
+  }
+
+  /** See `CountingPeriod`. */
+  get countsLocks(): boolean {
+    return this.#counting.leftMs > 0;
   }
 
   /** Adopts a decided list, if it supersedes the current one. */
@@ -251,13 +265,14 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Processes another node's announcement, or its reply to one. */
   heardFrom(news: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string; readonly isLeaving?: true }): void {
-    const { list, gone, waitMs = 0, instance = '', isLeaving, cover } = news;
+    const { list, gone, waitMs = 0, countingMs = 0, instance = '', isLeaving, cover } = news;
     if (list !== undefined) {
       this.news.heardEra(instance, list.era);
       this.heard(list);
     }
     this.news.heardGone(gone);
     if (!isIn(this.list?.voters ?? [], { instance })) return;
+    this.#counting.extend(countingMs);
     this.news.heardReport(instance, waitMs, isLeaving === true);
     if (cover === 'lacking') this.rightToVote.standBy();
   }
@@ -347,9 +362,10 @@ export class ListAdopter implements VotersView, ElectorView {
     return outcome.kind === 'ok' && outcome.answer.instance === voter.instance ? outcome.answer : undefined;
   }
 
-  get #ownState(): { readonly waitMs?: number; readonly cover?: Cover } {
+  get #ownState(): Pick<QuestionOf<'voters'>, 'waitMs' | 'cover' | 'countingMs'> {
     const { longestWaitMs: waitMs, cover } = this.rightToVote;
-    return { ...(waitMs > 0 && { waitMs }), ...(cover && { cover }) };
+    const countingMs = this.#counting.leftMs;
+    return { ...(waitMs > 0 && { waitMs }), ...(cover && { cover }), ...(countingMs > 0 && { countingMs }) };
   }
 
   /**

@@ -17,7 +17,7 @@ const BORROWING_SHARE = 0.25;
 const PAUSING_SHARE = 0.5;
 const NEW_VALUES_SHARE = 0.8;
 
-/** Where a register counts. `held` is the part of the own budget that held values use. */
+/** Where a register counts. `held` is the part of the own budget that held values and fences use. */
 type Account = 'own' | 'held' | 'storage';
 
 /** The fields of a register that only `RegisterBudget` changes. */
@@ -79,7 +79,7 @@ export class RegisterBudget {
     this.update(register);
   }
 
-  /** Called when the register's decision has changed. A large value has another budget: see `unsharedBytes`. */
+  /** Called when the register's decision or fence has changed. A large value has another budget: see `unsharedBytes`. */
   update(register: Counted): void {
     const { key, decided } = register;
     const size = decided?.bytes?.byteLength;
@@ -120,7 +120,7 @@ export class RegisterBudget {
   #accountFor(register: Counted): Account {
     const { account, bytes } = register;
     if (account === 'storage') return account;
-    if (!isHeld(register)) return 'own';
+    if (!(isHeld(register) || register.fenceMs)) return 'own';
     return account === 'held' || this.#hasOwnRoomToHold || !this.#store.hasRoomBeside(bytes, 'new')
       ? 'held'
       : 'storage';

@@ -39,7 +39,7 @@ const CHECKED_COPY = -1;
 export interface Register extends Counted {
   /** The monotonic time at which this voter added the register, or last learned it from another voter. */
   addedMs: number;
-  /** Sequence number of this register's last accept, from a counter shared by all registers. 0 before the first. */
+  /** Sequence number of the last accept or fence, from a counter shared by all registers. 0 before the first. */
   serial: number;
   promised: Ballot;
   /** The highest version that a proposer has assigned to the key, or may still assign. */
@@ -47,7 +47,7 @@ export interface Register extends Counted {
   accepted: Ballot | undefined;
   /**
    * The number of lists so far when this voter accepted the value. 0 if it copied the value as a new voter, and
-   * `CHECKED_COPY` once it knows that such a lock hadn't ended.
+   * `CHECKED_COPY` once it knows that such a lock hadn't ended. Only `counted-locks` needs that difference.
    */
   acceptedUnder: number;
   decided: Decided | undefined;
@@ -58,6 +58,8 @@ export interface Register extends Counted {
   /** Monotonic time of the last step. */
   steppedMs: number;
   untilMs: number;
+  /** 0 if the key has never been fenced. */
+  fenceMs: number;
   /** Set while the accepted value isn't in the store: the monotonic time of the accept or of the last report. */
   unsharedMs: number | undefined;
 }
@@ -72,8 +74,10 @@ export interface RegisterOptions {
   readonly onForgotten?: (key: string) => void;
   /** Called at each sweep while a plain write has replaced the key's lock. */
   readonly onLockReplaced?: (key: string) => void;
-  /** Whether the store has every value that was confirmed under earlier lists. */
+  /** Whether the store has every value that was confirmed under earlier lists. Only for `counted-locks`. */
   readonly hasAllValues?: () => boolean;
+  /** See `CountingPeriod`. */
+  readonly countsLocks?: () => boolean;
 }
 
 /**
@@ -91,7 +95,7 @@ export class RegisterTable {
   readonly #options: RegisterOptions;
   /** One register per key. Bounded by `budget`. */
   readonly #registers = new Map<string, Register>();
-  /** The registers that have accepted something, by serial. */
+  /** The registers that have a vote or a fence, by serial. */
   readonly #changes = new BTree<number, Register>(undefined, (a, b) => a - b);
   #serials = 1;
   #floor: Ballot = LOWEST;
@@ -136,14 +140,16 @@ export class RegisterTable {
     return this.#unshared.filter((each) => isSelected(each.key) && this.#isOpen(each)).map(({ key }) => key);
   }
 
-  hasLock(key: string): boolean {
-    const decided = this.get(key)?.decided;
-    return decided !== undefined && isLock(decided.version);
+  /** Whether a lock may have been proposed for the key, and may not have expired. A release doesn't end the fence. */
+  isFenced(key: string): boolean {
+    const register = this.#registers.get(key);
+    return register !== undefined && this.#retention.isFenced(register);
   }
 
-  /** Whether the accepted value is a lock that hasn't reached the store. Its holder may know before the commit comes. */
-  hasOpenLock(key: string): boolean {
-    return this.hasLock(key) && this.#isOpen(this.get(key) as Register);
+  fence(register: Register, fenceMs: number): void {
+    if (fenceMs <= register.fenceMs) return;
+    register.fenceMs = fenceMs;
+    this.#renumber(register);
   }
 
   isReplaced({ key, decided }: RegisterRecord): boolean {
@@ -194,11 +200,11 @@ export class RegisterTable {
     for (const register of this.#changes.values(from + 1)) {
       if (looks++ === PAGE.records || bytes >= PAGE.bytes)
         return { records, next, isLast: false, floor: this.floor, lossMs };
-      const { key, serial, accepted, decided } = register;
+      const { key, serial, accepted, decided, fenceMs } = register;
       next = serial;
       // The learner would keep a finished key until its own next sweep.
       if (this.#retire(register)) continue;
-      records.push({ key, accepted, decided });
+      records.push({ key, accepted, decided, fenceMs: fenceMs || undefined });
       bytes += key.length + sizeOf(decided) + (decided?.former.length ?? 0) * VERSION_BYTES;
       bytes += decided?.receipts?.length ?? 0;
     }
@@ -224,22 +230,33 @@ export class RegisterTable {
     const { decided, accepted = LOWEST } = register;
     const order = compareVersions(decided?.version ?? LOWEST, version);
     const isStillLive = order === 0 && decided !== undefined && isLive(decided, this.#clock.nowMs());
-    if (isStillLive || !this.#retention.isIdle(register)) return false;
+    if (isStillLive || this.#retention.isFenced(register) || !this.#retention.isIdle(register)) return false;
     if (order > 0) return true;
-    if (compareReadings(accepted, version) <= 0) {
-      this.#remove(register);
-    } else {
-      // The ballot stays, because it may have aborted a later proposal.
-      register.decided = undefined;
-      this.budget.update(register);
-    }
+    // A later ballot stays, because it may have aborted a later proposal.
+    if (compareReadings(accepted, version) <= 0) this.#remove(register);
+    else this.#keepOnlyBallot(register);
     return true;
   }
 
-  /** Called if this node has missed the purge at `ms`. The other voters have stored what was decided before it. */
+  /**
+   * Called if this node has missed the purge at `ms`. The other voters have stored what was decided before it. A purge
+   * spares a fenced key's lock, and the ballots that outrank it.
+   */
   dropMissedVotes(ms: number): void {
-    for (const register of this.#registers.values())
-      if (register.accepted && register.accepted.ms <= ms && !this.#isShared(register)) this.#remove(register);
+    for (const register of this.#registers.values()) {
+      if (!register.accepted || register.accepted.ms > ms || this.#isShared(register)) continue;
+      if (!this.#retention.isFenced(register)) this.#remove(register);
+      else if (!this.#hasLiveLock(register)) this.#keepOnlyBallot(register);
+    }
+  }
+
+  #keepOnlyBallot(register: Register): void {
+    register.decided = undefined;
+    this.budget.update(register);
+  }
+
+  #hasLiveLock({ decided }: Register): boolean {
+    return decided !== undefined && isLock(decided.version) && isLive(decided, this.#clock.nowMs());
   }
 
   stop(): void {
@@ -289,6 +306,7 @@ export class RegisterTable {
       longestSeconds: 0,
       steppedMs: addedMs,
       untilMs: this.#clock.nowMs(),
+      fenceMs: 0,
       unsharedMs: undefined,
       bytes: 0,
       account: 'own',
@@ -302,10 +320,7 @@ export class RegisterTable {
 
   /** Called after a register has accepted a value. */
   changed(register: Register): void {
-    this.budget.update(register);
-    if (register.serial > 0) this.#changes.delete(register.serial);
-    register.serial = this.#serials++;
-    this.#changes.set(register.serial, register);
+    this.#renumber(register);
     register.steppedMs = this.#clock.monotonicMs();
     register.untilMs = Math.max(register.untilMs, register.decided?.untilMs ?? 0);
     if (register.unsharedMs === undefined) this.#unshared.push(register);
@@ -314,6 +329,14 @@ export class RegisterTable {
     if (sizeOf(register.decided) <= LARGE_VALUE_BYTES) return;
     this.#dropShared();
     this.#large.add(register);
+  }
+
+  /** Counts a changed register again, and moves it to the end of the pages. */
+  #renumber(register: Register): void {
+    this.budget.update(register);
+    if (register.serial > 0) this.#changes.delete(register.serial);
+    register.serial = this.#serials++;
+    this.#changes.set(register.serial, register);
   }
 
   /** Drops the large values that the store has. Waiting for `#share` would keep a second's worth of writes in memory. */
@@ -395,13 +418,13 @@ export class RegisterTable {
   #keep(register: Register): void {
     const { decided, addedMs } = register;
     if (this.#clock.monotonicMs() - addedMs > 2 * REMEMBERED_MS) this.budget.lasts(register);
-    if (decided && isLock(decided.version) && isLive(decided, this.#clock.nowMs())) this.#checkLock(register, decided);
+    if (decided && this.#hasLiveLock(register)) this.#checkLock(register, decided);
     if (!decided?.receipts || this.#clock.sinceMs(decided.version.ms) < REMEMBERED_MS) return;
     register.decided = withReceipts(decided, '');
     this.budget.update(register);
   }
 
-  /** Settles what a proposer couldn't tell later, when another voter may be down. */
+  /** An unconfirmed write has no origin that would restore the lock. */
   #checkLock(register: Register, lock: Decided): void {
     const stored = this.#store.lastVersion(register.key) ?? LOWEST;
     const isCurrent = compareVersions(stored, lock.version) === 0;

@@ -1,5 +1,12 @@
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../../basics/version.js';
+import {
+  compareReadings,
+  compareVersions,
+  isDeletion,
+  isLock,
+  isShareable,
+  type Version,
+} from '../../basics/version.js';
 import { type Assertions, assertionsOf } from '../../ports/assertions.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { overflowsOf } from '../../ports/overflows.js';
@@ -9,15 +16,16 @@ import {
   type Ballot,
   COPIED_MARK,
   type Decided,
+  fenceOf,
   INHERITED_MARK,
   isLive,
-  isLockUnder,
   LOWEST,
   MIN_FORMER,
   NO_CHANGE_SUFFIX,
   type RegisterRecord,
   type StepResult,
   type Told,
+  TRANSIT_MS,
   type VoteStep,
   withBytes,
 } from '../../wire/votes.js';
@@ -61,10 +69,12 @@ export class Registers {
   readonly #declined = new Map<string, Ballot>();
   readonly #overflows;
   readonly #instance: string;
+  readonly #options: RegisterOptions;
 
   constructor(ports: RegisterPorts, options: RegisterOptions = {}, instance = '') {
     this.table = new RegisterTable(ports, options);
     this.#instance = instance;
+    this.#options = options;
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#assertions = assertionsOf(ports);
@@ -132,21 +142,22 @@ export class Registers {
     // A majority has the value already, so a full voter needn't keep it.
     const record = { key, accepted: ballot, decided: this.table.canStore(step, whole) ? whole : withoutValue(whole) };
     const hasRoom = register !== undefined || this.table.budget.hasRoom(false);
-    if (hasRoom && !isOutdatedLock(decided, this.#store.lastVersion(key))) this.#copy(record, this.#lists);
+    if (hasRoom && !this.#isOutdatedLock(key, decided)) this.#copy(record, this.#lists);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
 
   /**
    * Whether a conditional write could get a higher version than this plain write without having seen it. That is only
-   * possible if this node made a Paxos promise before the write arrived, possibly before a restart. A lock that the
-   * write has replaced may get a higher version too.
+   * possible if this node made a Paxos promise before the write arrived, possibly before a restart. On a fenced
+   * key, a lock may be restored over the write.
    */
   mayOvertake(key: string, version: Version): boolean {
     if (version.ms < this.#clock.startMs) return true;
     const register = this.table.get(key);
-    if (register && isLockUnder(register.decided, version)) return true;
-    if (register === undefined || compareReadings(register.highest, version) < 0) return false;
+    if (register === undefined) return false;
+    if (this.table.isFenced(key)) return true;
+    if (compareReadings(register.highest, version) < 0) return false;
     // A decided value is also replicated as a write. That write can't be overtaken by its own decision.
     return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
   }
@@ -164,8 +175,9 @@ export class Registers {
     this.table.raiseFloor(floor);
     for (const record of records) {
       this.#copy(record, 0);
-      const register = this.table.get(record.key);
-      if (register !== undefined) register.addedMs = this.#clock.monotonicMs();
+      const register = this.table.get(record.key) ?? this.table.add(record.key, this.table.floor);
+      this.table.fence(register, fenceOf(record));
+      register.addedMs = this.#clock.monotonicMs();
     }
   }
 
@@ -177,6 +189,7 @@ export class Registers {
     const own = isSame(register.decided, decided) ? register.decided?.bytes : undefined;
     if (!this.#set(register, accepted, own && decided?.bytes ? withBytes(decided, own) : decided)) return;
     register.acceptedUnder = acceptedUnder;
+    this.table.fence(register, fenceOf({ decided }));
     // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
     register.steppedMs = Math.max(ownMs, register.steppedMs - this.#clock.sinceMs(accepted.ms));
   }
@@ -188,9 +201,11 @@ export class Registers {
     return this.#promise(register, step) ? this.#tell(step, register) : this.#refuse(register);
   }
 
-  #promise(register: Register, { ballot }: VoteStep): boolean {
+  #promise(register: Register, step: VoteStep): boolean {
+    const { ballot } = step;
     if (!this.#assertions.holds(compareVersions(ballot, register.promised) >= 0, 'a promise never falls')) return false;
     register.promised = ballot;
+    this.table.fence(register, fenceOf(step));
     register.steppedMs = this.#clock.monotonicMs();
     if (!ballot.origin.endsWith(NO_CHANGE_SUFFIX)) this.#raise(register, ballot);
     return true;
@@ -220,6 +235,8 @@ export class Registers {
   #fits(step: VoteStep, register: Register | undefined): boolean {
     const { key, decided, replacesValue, isFromStore } = step;
     if (decided === undefined || !this.table.canStore(step, decided)) return false;
+    // The other voters would forget this vote too early.
+    if (register && this.table.isFenced(key) && register.fenceMs > fenceOf(step) + TRANSIT_MS) return false;
     const own = register?.decided;
     const losesReceipts = isFromStore && own !== undefined && own.receipts !== '';
     if (losesReceipts || (own !== undefined && !continuesHistory(decided, own))) return false;
@@ -243,11 +260,18 @@ export class Registers {
     const decided = withOwnExpiry(step, known?.decided);
     const own = isSame(known?.decided, decided) ? known?.decided : undefined;
     if (!(own || this.table.canStore(step, decided))) return FULL;
-    if (!own && isOutdatedLock(decided, this.#store.lastVersion(key))) return tryLater(step);
+    if (!own && this.#isOutdatedLock(key, decided)) return tryLater(step);
     if (!(known || this.table.budget.hasRoom(false))) return tryLater(step);
     // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
     const kept = own && decided ? withBytes(decided, own.bytes) : decided;
-    return this.#set(known ?? this.table.add(key, ballot), ballot, kept) ? { kind: 'accepted' } : tryLater(step);
+    const register = known ?? this.table.add(key, ballot);
+    this.table.fence(register, fenceOf(step));
+    return this.#set(register, ballot, kept) ? { kind: 'accepted' } : tryLater(step);
+  }
+
+  /** Only for 0.10.0: see `counted-locks`. */
+  #isOutdatedLock(key: string, decided: Decided | undefined): boolean {
+    return isOutdatedLock(decided, this.#store.lastVersion(key)) && this.#options.countsLocks?.() === true;
   }
 
   #set(register: Register, ballot: Ballot, decided: Decided | undefined): boolean {
@@ -273,7 +297,8 @@ export class Registers {
     // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
     const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
-    const told = withinLimit({ kind: 'told', accepted, decided, held, isDecided: isDecided || undefined });
+    const fenceMs = register && this.table.isFenced(key) ? register.fenceMs : undefined;
+    const told = withinLimit({ kind: 'told', accepted, decided, held, isDecided: isDecided || undefined, fenceMs });
     const lossMs = this.table.recentLossMs;
     return lossMs === undefined ? told : { ...told, lossMs };
   }
@@ -317,11 +342,11 @@ function tryLater({ ballot }: VoteStep): StepResult {
   return { kind: 'refused', promised: ballot };
 }
 
-/** If a reply has no room for both values, it carries the newer one. */
+/** If a reply has no room for both values, it carries the newer one, or a lock that must be restored. */
 function withinLimit(told: Told): Told {
   const { decided, held } = told;
   if (!decided || !held || sizeOf(decided) + sizeOf(held) <= MAX_VALUE_BYTES) return told;
-  const isReplaced = compareVersions(held.version, decided.version) > 0;
+  const isReplaced = compareVersions(held.version, decided.version) > 0 && !isLock(decided.version);
   return isReplaced ? { ...told, decided: withoutValue(decided) } : { ...told, held: withoutValue(held) };
 }
 

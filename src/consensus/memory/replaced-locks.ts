@@ -1,5 +1,6 @@
-// A voter's rules for a lock that a plain write has replaced. If the lock can't be restored (see `deciding/lock-votes`),
-// its holder may still rely on it, so they keep its hold.
+// Only for nodes of 0.10.0. Delete this file with `deciding/counted-locks`, and use `isLockUnder` for `holdOutlasts`.
+//
+// If a count can't tell whether a replaced lock is in force, its holder may still rely on it. So the voters keep its hold.
 
 import { compareVersions, isDeletion, isLock, isShareable, type Version } from '../../basics/version.js';
 import { type Decided, holdLeftMs, isAdopted } from '../../wire/votes.js';

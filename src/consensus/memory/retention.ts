@@ -30,11 +30,13 @@ interface Retained extends RegisterRecord {
   readonly longestSeconds: number;
   readonly steppedMs: number;
   readonly untilMs: number;
+  readonly fenceMs: number;
 }
 
 /**
  * Decides when a voter may forget a key: once it has expired on every replica, or once the store has its deletion or
  * its data. A value with a hold keeps its register, because the store's copy may expire early if a clock has jumped.
+ * So does a fenced key, because another voter may still have a vote for the lock that this one has ended.
  */
 export class Retention {
   readonly #clock: ClusterClock;
@@ -51,8 +53,13 @@ export class Retention {
     return steppedMs <= this.#clock.monotonicMs() - this.#idleMs;
   }
 
+  /** A fence lasts a little longer than its lock, because another voter may have a later expiry time. */
+  isFenced({ fenceMs }: Retained): boolean {
+    return fenceMs > 0 && this.#clock.nowMs() < fenceMs + REMEMBERED_MS;
+  }
+
   isOver(register: Retained): boolean {
-    if (!this.isIdle(register)) return false;
+    if (!this.isIdle(register) || this.isFenced(register)) return false;
     const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
     return (register.untilMs <= endedMs || this.#isSettled(register, endedMs)) && !this.#mayAbort(register);
   }

@@ -45,6 +45,10 @@ const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   full: refusedChange('storage_full', 'Node storage capacity exceeded'),
   overloaded: refusedChange('unavailable', 'Too many writes are waiting for a quorum'),
   unsure: refusedChange('unavailable', 'Nothing was changed: the key may be a lock, and too few nodes are answering'),
+  unknown: refusedChange(
+    'outcome_unknown',
+    'Outcome unknown: read the key with ?consistency=quorum to see whether the change was applied',
+  ),
   refused: refusedChange(
     'invalid_request',
     `Nothing was changed: this node's parent runs Sopholeth, which takes ${SOPHOLETH_LACKS}, and no values over its NODE_MAX_VALUE_BYTES`,
@@ -75,7 +79,6 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
     case 'reused':
       return refusedChange('request_id_reused', REUSED_TEXT);
     case 'unknown':
-      return refusedChange('outcome_unknown', UNKNOWN);
     case 'full':
     case 'late':
     case 'locked':
@@ -92,8 +95,6 @@ export function undecidedCode({ blockedMs }: { readonly blockedMs?: number | und
 export function retryAfterOf({ blockedMs = 0 }: { readonly blockedMs?: number | undefined }): number {
   return Math.max(1, Math.ceil(blockedMs / 1000));
 }
-
-const UNKNOWN = 'Outcome unknown: read the key with ?consistency=quorum to see whether the change was applied';
 
 export function unmetText(present: Pick<PresentValue, 'tag'> | undefined): string {
   const found = present === undefined ? 'the key has no value' : `the current ETag is ${present.tag}`;

@@ -1,5 +1,4 @@
 import { majorityOf } from '../../basics/majority.js';
-import { isLock, versionOf } from '../../basics/version.js';
 import { isAvailable, isLive, isOurs, isUpstream, type Member, type MemberEvent } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
@@ -141,9 +140,8 @@ export class Spreader implements BatchListener {
     if (lacking.length === 0) return;
     const writes = [{ message }];
     if (lacking.length > FULL_FAN_OUT) return this.#start(writes, 0);
-    const urgent = isLock(versionOf(message).version) ? lacking.length : 0;
     if (isSpare) this.#sendSpare(lacking, writes);
-    else this.#sendTo(lacking, writes, urgent, this.#quorums.replication - 1 - (members.length - lacking.length));
+    else this.#sendTo(lacking, writes, 0, this.#quorums.replication - 1 - (members.length - lacking.length));
     this.#upstream.send(lacking, writes);
   }
 

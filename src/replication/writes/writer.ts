@@ -27,11 +27,12 @@ export interface WriterOptions {
  * - `full`: the store has no room. Nothing was written.
  * - `locked`: the key is a lock. Nothing was written.
  * - `unsure`: the key may be a lock, and no quorum can tell. Nothing was written.
+ * - `unknown`: the key is fenced, and the vote on the write has no result. The client should send it again.
  * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
  * - `refused`: the parent runs Sopholeth, whose members refuse the key or the value's size. Nothing was written.
  * - `late`: the deadline passed before the write took effect. The client should send it again.
  */
-export type WriteOutcome = UplinkWrite | 'late' | 'unsure';
+export type WriteOutcome = UplinkWrite | 'late' | 'unsure' | 'unknown';
 
 /** Receives the result of one write attempt. */
 export type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, lossWarning?: LossWarning) => void;

@@ -108,7 +108,7 @@ export class ChildWrites {
     if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
     if (enclave !== this.#parts.self.enclave) return true;
     if (!volunteers.mayForward(put, id, true)) return false;
-    if (isOurs && !put.isForced && calls.locks.knowsLock(put.key) && !proxyWriter.isOutdated(put)) {
+    if (isOurs && !put.isForced && calls.storesLock(put.key) && !proxyWriter.isOutdated(put)) {
       source.ended(put, 'locked');
       return false;
     }

@@ -18,6 +18,7 @@ const OUTCOMES: Readonly<Record<PutStatus, WriteOutcome>> = {
   409: 'refused',
   413: 'refused',
   503: 'refused',
+  504: 'pending',
   507: 'refused',
 };
 

@@ -17,6 +17,7 @@ import { ONE_KIND_OF_FAILURE, oneFailure } from './one-failure/one-failure.js';
 import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
 import { fullVoters } from './programs/full-voters.js';
+import { lockRaces } from './programs/lock-races.js';
 import { OWN_NODE } from './programs/own-node.js';
 import { minority, programs } from './programs/programs.js';
 import { SLEEPS } from './programs/sleep.js';
@@ -139,7 +140,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs, minority, unequal, lyingVolunteer, addresses, SLOW_NODES, oneFailure);
+  .concat(lostMachines, programs, minority, lockRaces, unequal, lyingVolunteer, addresses, SLOW_NODES, oneFailure);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

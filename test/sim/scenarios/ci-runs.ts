@@ -89,6 +89,7 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   unequal: [30, 100],
   programs: [10, 50],
   minority: [5, 40],
+  'lock-races': [8, 60],
   'client-sleeps': [4, 30],
   'node-sleeps': [4, 30],
   jobs: [3, 10],

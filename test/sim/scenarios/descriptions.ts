@@ -24,8 +24,9 @@ that value doesn't fit into its storage.
   {
     scenarios: ['lost-machines'],
     text: `
-Every random scenario except "programs", "minority", "unequal", "addresses", "lying-volunteer" and "one-failure" ends
-with this check-up by an operator who knows only what "status" says, and restarts no dead node. Every 10 s:
+Every random scenario except "programs", "minority", "lock-races", "unequal", "addresses", "lying-volunteer" and
+"one-failure" ends with this check-up by an operator who knows only what "status" says, and restarts no dead node.
+Every 10 s:
 
 1. Up to three nodes that say "healthy" must each serve a write with 201, a quorum read, a claim, an increment, an
    "add" and a "take", at the first attempt.
@@ -70,6 +71,15 @@ may take effect after the call has returned a result. The model allows this much
 - A "claim" that waits may end without a key that is free.
 
 Expiry, renewals, "work", "watch", listings and large values aren't covered.
+`,
+  },
+  {
+    scenarios: ['lock-races'],
+    text: `
+On three to five voters, a claim, a put and a read start on each key within 12 ms. One voter fails in the middle of
+those races, and a second put follows. After that voter has returned, another one is cut off, and every key is read.
+
+A holder must keep its lock, a confirmed put must last, and no read may see a refused put. No key may be blocked.
 `,
   },
   {

@@ -199,6 +199,7 @@ const PLAIN_OUTCOMES: Readonly<Record<PutStatus, RegisterChange['outcome']>> = {
   409: 'undone',
   413: 'undone',
   503: 'undone',
+  504: 'unknown',
   507: 'undone',
 };
 

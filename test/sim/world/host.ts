@@ -15,7 +15,7 @@ export interface HeldValue {
 }
 
 /** The HTTP status of a client write. */
-export type PutStatus = 201 | 202 | 400 | 409 | 413 | 503 | 507;
+export type PutStatus = 201 | 202 | 400 | 409 | 413 | 503 | 504 | 507;
 
 /** A simulated repram-node or upstream node: a process on a machine that serves peers and clients. */
 export interface SimHost extends SimListener {

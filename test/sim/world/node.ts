@@ -156,6 +156,7 @@ const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = {
   late: 503,
   locked: 409,
   unsure: 503,
+  unknown: 504,
   refused: 400,
 };
 

@@ -24,28 +24,21 @@ async function writeUnderOutdatedLock(isForced: boolean) {
       else done('locked', undefined);
     },
   };
-  const locks = {
-    knowsLock: () => false,
-    isInDoubt: false,
-    refusalOf: async () => undefined,
-    warningFor: () => undefined,
-  };
-  const change = async ({ condition }) => {
+  const writeIf = async (_key, _bytes, _ttl, condition) => {
     attempts.push(condition.isForced ? 'forced vote' : 'vote');
     return { kind: 'written', entry };
   };
-  const writes = new PlainWrites(
-    ports,
-    { writeTimeoutMs: 5000 },
-    { arrival: () => undefined },
-    { backend, locks, change },
-  );
+  const parts = {
+    formation: { arrival: () => undefined },
+    adopter: { isFenced: () => false, rightToVote: { lacksFences: false } },
+  };
+  const writes = new PlainWrites(ports, { writeTimeoutMs: 5000 }, parts, { backend, storesLock: () => false, writeIf });
   const value = { key: 'k', bytes: Uint8Array.of(1), ttlSeconds: 60, isForced };
   return { outcome: await new Promise((resolve) => writes.begin(value, resolve)), attempts };
 }
 
-test("overruling a parent's outdated lock gives no right to break the next lock", async () => {
-  expect(await writeUnderOutdatedLock(false)).toEqual({ outcome: 'locked', attempts: ['plain', 'plain', 'forced'] });
+test('the voters decide a write that the parent has refused', async () => {
+  expect(await writeUnderOutdatedLock(false)).toEqual({ outcome: 'quorum', attempts: ['plain', 'vote'] });
 });
 
 test("a client's forced write is put to a vote if a lock overtook it", async () => {

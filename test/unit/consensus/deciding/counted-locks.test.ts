@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { DELETED, LOCKED } from '../../../../src/basics/version.js';
-import { standingOfLock } from '../../../../src/consensus/deciding/lock-votes.js';
+import { standingOfLock } from '../../../../src/consensus/deciding/counted-locks.js';
 
 const at = (origin) => ({ ms: 1, logical: 0, origin });
 const vote = (mark, origin = LOCKED) => ({ kind: 'told', accepted: at(`a${mark}`), decided: { version: at(origin) } });

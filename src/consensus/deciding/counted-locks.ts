@@ -1,17 +1,16 @@
-// A plain write has no vote, so it can replace a lock in the stores while its holder still relies on it. A proposer
-// that finds such a lock in a register counts the votes for it:
+// Only for nodes of 0.10.0, which have no fences. Delete this file when they can no longer join, together with
+// `list/counting-period`, `memory/replaced-locks` and `COPIED_MARK`.
+//
+// Without fences, a write may be confirmed although some voter has a vote for a lock. So a proposer that finds a lock
+// under a plain write counts the votes for it:
 //
 // - If a majority has voted for a lock, the lock is in force, and the write wasn't confirmed. The proposer restores it.
 // - If a majority hasn't, the lock was never decided or has ended. The proposer ignores it.
 // - If too few voters answer to tell, the write stays, and takes over the lock's hold (see `replaced-locks`).
 
 import { isLock } from '../../basics/version.js';
-import { COPIED_MARK, isLive, isLockUnder, type Told } from '../../wire/votes.js';
+import { COPIED_MARK, type Told } from '../../wire/votes.js';
 import { type KeyState, stateOf } from './key-state.js';
-
-export function hasReplacedLock({ decided, newest }: Omit<KeyState, 'isAgreed'>, nowMs: number): boolean {
-  return isLockUnder(decided, newest?.version) && isLive(decided, nowMs);
-}
 
 /** @param needed the size of a majority */
 export function standingOfLock(told: readonly Told[], needed: number): 'in force' | 'void' | 'in doubt' {
