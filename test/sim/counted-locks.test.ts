@@ -1,8 +1,12 @@
 // Only for nodes of 0.10.0. Delete this file with `src/consensus/deciding/counted-locks.ts`.
 import { describe, expect, it } from 'vitest';
+import { CountingPeriod } from '../../src/consensus/list/counting-period.js';
 import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
 import { plainWrite } from '../support/plain-write.js';
 import { outcomeOf, REFUSED, start } from './lock-stage.js';
+import { recovered } from './scenarios/jobs/jobs.js';
+
+const DAY_MS = 86_400_000;
 
 describe('beside a node of 0.10.0, a replaced lock that too few voters can prove', () => {
   const TTL_S = 120;
@@ -94,5 +98,37 @@ describe('beside a node of 0.10.0, a replaced lock that too few voters can prove
     expect(lock.signal.reason).toMatchObject({ code: 'lease_lost' });
     expect(await run(() => clients[0].get('lock'))).toBe('data');
     expect(await run(() => clients[0].delete('lock'))).toBe(true);
+  });
+});
+
+describe('votes for locks are counted', () => {
+  const counting = ({ seats }) => seats.slice(0, 3).map(({ node }) => node.core.cluster.polls.countsLocks);
+
+  it('by no node of a new cluster', async () => {
+    expect(counting((await start(3)).cluster)).toEqual([false, false, false]);
+  });
+
+  it('after an upgrade, even by nodes that have restarted since', async () => {
+    const { world, cluster } = await start(3, { protocol: PREVIOUS_PROTOCOL }, true);
+    for (const seat of cluster.seats.slice(0, 3).reverse()) {
+      await cluster.leave(seat);
+      seat.config = {};
+      cluster.start(seat);
+      await recovered(cluster);
+      await world.run(2000);
+    }
+    expect(counting(cluster)).toEqual([true, true, true]);
+  });
+
+  it('until a day after the last node of 0.10.0 has gone', () => {
+    const state = { nowMs: 0, members: [{ protocol: PREVIOUS_PROTOCOL }], onEvent: () => undefined };
+    const members = { enclavePeers: () => state.members, subscribe: (onEvent) => Object.assign(state, { onEvent }) };
+    const period = new CountingPeriod({ monotonicMs: () => state.nowMs }, { members });
+    state.onEvent();
+    Object.assign(state, { nowMs: 10 * DAY_MS, members: [] }).onEvent();
+    state.nowMs += DAY_MS - 1;
+    expect(period.leftMs).toBe(1);
+    state.nowMs += 1;
+    expect(period.leftMs).toBe(0);
   });
 });

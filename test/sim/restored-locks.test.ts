@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { isLock } from '../../src/basics/version.js';
 import { Polls } from '../../src/consensus/deciding/polls.js';
+import { plainWrite } from '../support/plain-write.js';
 import { outcomeOf, REFUSED, start } from './lock-stage.js';
 import { recovered } from './scenarios/jobs/jobs.js';
 import { between, wholeBetween } from './scenarios/random.js';
@@ -29,6 +30,17 @@ describe('a write through a member that has missed a lock', () => {
     await world.run(20_000);
     expect(cluster.seats.every(storesLock)).toBe(true);
     expect(lock.signal.aborted).toBe(false);
+    await run(() => lock.release());
+    expect(await run(() => clients[1].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it.each([3, 4, 5])('is refused on %i members while a minority that has the lock is frozen', async (size) => {
+    const { world, cluster, clients, run, lock } = await missed(size);
+    for (const { node } of cluster.seats.slice(1, Math.ceil(size / 2))) world.stall(node, 8000);
+    const { calls } = cluster.seats[size - 1].node.core.cluster;
+    expect(await run(() => plainWrite(calls, 'lock', Buffer.from('data'), 600))).toBe('locked');
+    await world.run(20_000);
+    expect([cluster.seats.every(storesLock), lock.signal.aborted]).toEqual([true, false]);
     await run(() => lock.release());
     expect(await run(() => clients[1].claim('lock', { wait: 0 }))).toBeDefined();
   });

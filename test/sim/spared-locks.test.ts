@@ -127,6 +127,15 @@ describe('a lock', () => {
     expect(await run(() => clients[2].claim('lock', { wait: 0 }))).toBeDefined();
   });
 
+  it("that has been released doesn't stop a cut-off member's local write", async () => {
+    const { world, clients, cutOff, run } = await start(3);
+    await run(async () => (await clients[0].claim('lock', { ttl: TTL_S })).release());
+    await world.run(1000);
+    cutOff(2);
+    await run(() => clients[2].put('lock', 'data', { quorum: false }));
+    expect(await run(() => clients[2].get('lock', { quorum: false }))).toBe('data');
+  });
+
   it('is replaced by a forced local write, even without a majority', async () => {
     const { world, cluster, clients, run } = await start(3);
     await run(() => clients[0].claim('lock', { ttl: TTL_S }));

@@ -140,8 +140,10 @@ export class PlainWrites {
    */
   #vote(value: PlainValue, isLock: boolean, done: OnWritten): void {
     void this.#holdFor(this.#decide(value), done, (outcome) => {
-      if (outcome.kind === 'written') done('quorum', outcome.entry);
-      else if (value.isForced || (outcome.kind === 'undecided' && !isLock)) this.#write(value, done);
+      const { kind } = outcome;
+      const mayStore = value.isForced || (!isLock && (kind === 'undecided' || kind === 'unknown'));
+      if (kind === 'written') done('quorum', outcome.entry);
+      else if (mayStore) this.#write(value, kind === 'unknown' ? inDoubt(done) : done);
       else done(refusalFor(outcome), undefined);
     });
   }
@@ -220,6 +222,11 @@ export class PlainWrites {
       });
     });
   }
+}
+
+/** Once a vote on the write may have taken effect, no refusal may say that nothing was changed. */
+function inDoubt(done: OnWritten): OnWritten {
+  return (outcome, entry) => done(entry === undefined ? 'unknown' : outcome, entry);
 }
 
 function refusalFor({ kind }: ChangeOutcome): WriteOutcome {

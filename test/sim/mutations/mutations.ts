@@ -34,6 +34,7 @@ import { CHECKS } from '../scenarios/traps/support.js';
 import { TREE_CHECKS } from '../scenarios/tree.js';
 import { SimNode } from '../world/node.js';
 import { ADDRESSES } from './addresses.js';
+import { FENCES } from './fences.js';
 import { JOBS } from './jobs.js';
 import { OPERATIONS } from './operations.js';
 import { both, getter, type Mutation, method, type Plant } from './patch.js';
@@ -472,6 +473,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...VALUES,
   ...WRITES,
   ...VOTERS,
+  ...FENCES,
   ...JOBS,
   ...PROGRAMS,
   ...SLOWNESS,

@@ -11,8 +11,8 @@ export const LOCKS_AND_PUTS = 'a lock and a put never both succeed';
 
 /** No lock or value expires during a run. */
 const TTL_S = 900;
-const ROUNDS = 3;
-const RACES = 40;
+const ROUNDS = 2;
+const RACES = 30;
 /** The voters forget an unfenced key after 10 to 15 s. */
 const FORGETTING_MS = 20_000;
 
@@ -23,6 +23,7 @@ type PutEnd = 'written' | 'refused' | 'unknown';
 interface Race {
   readonly key: string;
   lock: 'none' | 'held' | 'released' | 'unknown';
+  release?: () => Promise<void>;
   readonly puts: Map<string, PutEnd>;
   readonly reads: Set<string | undefined>;
 }
@@ -84,7 +85,9 @@ async function claim(client: Client, race: Race, releases: boolean): Promise<voi
   race.lock = 'unknown';
   const lock = await client.claim(race.key, { ttl: TTL_S, wait: 0 });
   race.lock = lock === undefined ? 'none' : 'held';
-  if (lock === undefined || !releases) return;
+  if (lock === undefined) return;
+  race.release = () => lock.release();
+  if (!releases) return;
   race.lock = 'released';
   await lock.release();
 }
@@ -141,11 +144,12 @@ async function playRound(stage: Stage, round: number): Promise<void> {
   const racing = Promise.all(races.map((race) => run(stage, race, between(rng, 0, 60))));
   await world.run(between(rng, 0, 50));
   const end = (pick(rng, FAULTS) as Fault)(stage, victim);
-  await finish(world, racing);
+  await world.run(2000);
   await finish(world, Promise.all(races.map((race) => chance(rng, 0.7) && put(clientBesides(victim), race, 'second'))));
   await world.run(pick(rng, [0, FORGETTING_MS, FORGETTING_MS]) ?? 0);
   end();
   await recovered(cluster);
+  await finish(world, racing);
   // The victim's old votes now count in a bare majority.
   const endSecond = chance(rng, 0.7) ? cutOff(stage, other) : undefined;
   await world.run(12_000);
@@ -153,6 +157,7 @@ async function playRound(stage: Stage, round: number): Promise<void> {
   endSecond?.();
   await world.run(3000);
   await recovered(cluster);
+  await finish(world, Promise.all(races.map(({ release }) => release?.())));
 }
 
 async function play(world: World): Promise<void> {

@@ -256,8 +256,8 @@ test('a plain write may be overtaken only by a higher promise that can change th
   expect([mayOvertake('changing', nowMs + 1), mayOvertake('concluding', nowMs)]).toEqual([false, false]);
 });
 
-test('a voter either warns a write of an older lock, or refuses that lock', () => {
-  const { clock, store, registers } = voterWithStore(1_000_000);
+test('beside a node of 0.10.0, a voter either warns a write of an older lock, or refuses that lock', () => {
+  const { clock, store, registers } = voterWithStore(1_000_000, undefined, { countsLocks: () => true });
   const [ms, bytes] = [clock.clusterMs(), Uint8Array.of(1)];
   const value = (version) => ({
     version,
