@@ -22,7 +22,7 @@ const FIGURES: readonly Figure[] = [
   { id: 'bytes', title: 'storage per counter', unit: 'B', better: 'lower', target: '≤ 300' },
   { id: 'sweep', title: 'slowest increment while voters forget them', unit: 'ms', better: 'lower' },
   { id: 'pause', title: 'slowest increment while a node returns', unit: 'ms', better: 'lower', target: '≤ 150' },
-  { id: 'lock', title: '  slowest claim', unit: 'ms', better: 'lower', target: '≤ 150' },
+  { id: 'lock', title: '  slowest lock', unit: 'ms', better: 'lower', target: '≤ 150' },
   { id: 'read', title: '  slowest quorum read', unit: 'ms', better: 'lower', target: '≤ 150' },
   { id: 'ready', title: '  until that node is ready', unit: 'ms', better: 'lower' },
 ];

@@ -37,7 +37,7 @@ const KINDS = {
   take: 'take and done',
   value: 'wait for a value',
   watch: 'watch',
-  turn: 'wait for a claim',
+  turn: 'wait for a lock',
   worker: 'idle worker',
   outcome: 'wait for an outcome',
 };
@@ -53,7 +53,7 @@ const FIGURES: readonly Figure[] = [
     { id, title, unit: 'ms', better: 'lower', target: `≤ ${TARGET_MS}`, limit: TARGET_MS },
     { id: `${id}.threw`, title: '  calls that threw', unit: '', better: 'lower' },
   ]),
-  { id: 'lost', title: 'held claims that were lost, of ten', unit: '', better: 'lower', target: '0', limit: 0 },
+  { id: 'lost', title: 'held locks that were lost, of ten', unit: '', better: 'lower', target: '0', limit: 0 },
 ];
 const NO_ERRORS: Sample = Object.fromEntries(Object.keys(KINDS).map((id) => [`${id}.threw`, 0]));
 
