@@ -444,7 +444,7 @@ Drills, with their options and defaults
       attached node changes with them, and another stays on the previous release. Then do both with a stop of all
       members. Clients of both releases use locks, values, counters and queues. PATH is the dist/node/cli/main.js of
       the previous release. After a full stop, the drill runs "begin"; with --patient it waits the minute until old
-      claims have expired. --open makes the members the roots of an open network, adds two volunteers and locks of
+      locks have expired. --open makes the members the roots of an open network, adds two volunteers and locks of
       over a minute, and skips the full stops. The roots change first in both directions.
       Targets: no confirmed value, lock, count, task or lease is lost, except in a full stop; no lock is granted
       twice; every node grants locks within 10 s of each step; the cluster keeps its id; the history checker finds

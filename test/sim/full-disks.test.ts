@@ -123,7 +123,7 @@ test('a new voter saves the expiry of the claims that it learns', async () => {
     expect(await claim(node)).toEqual({
       kind: 'undecided',
       blockedMs: expect.toSatisfy((ms) => ms > 30_000),
-      why: expect.stringContaining('before the restart'),
+      why: expect.stringContaining('most voters have restarted'),
     });
   }
 });

@@ -50,7 +50,7 @@ test('a restarted node rejects conditional writes that could conflict with earli
   await first.stop();
   const second = await startTestNode({ dataDir }, silentLog, { clock });
   const refusal = await ask(second.port, 'PUT', '/v1/data/lock', { headers, body: 'x' });
-  expect([refusal.status, String(refusal.body)]).toEqual([503, expect.stringContaining('before the restart')]);
+  expect([refusal.status, String(refusal.body)]).toEqual([503, expect.stringContaining('most voters have restarted')]);
   const begun = await ask(second.port, 'POST', '/v1/cluster/begin', { headers: ['Host: localhost'] });
   expect(json(begun)).toEqual({ status: 'begun' });
   await expect.poll(() => create(second.port)).toBe(201);

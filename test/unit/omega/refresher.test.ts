@@ -345,7 +345,7 @@ describe('expiry', () => {
     third.refresher.stop();
   });
 
-  it('the refresh delay of a long-lived list is capped at the timer limit', async () => {
+  it('the refresh delay of a long-lived list is at most 24 days', async () => {
     published = signedLine({ expiresS: 9_007_199_254_740 });
     const { refresher } = node();
     void refresher.start();
