@@ -19,14 +19,16 @@ describe('a write through a member that has missed a lock', () => {
     const lock = await stage.run(() => stage.clients[0].claim('lock', { ttl: TTL_S }));
     await stage.world.run(100);
     expect(storesLock(stage.cluster.seats[size - 1])).toBe(false);
-    return { ...stage, lock };
+    // On such slow links, a client would send a second attempt, and could then only say that the first is unconfirmed.
+    const { calls } = stage.cluster.seats[size - 1].node.core.cluster;
+    return { ...stage, lock, write: () => plainWrite(calls, 'lock', Buffer.from('data'), 600) };
   }
 
   it.each([3, 4, 5, 9])('is refused and undone on %i members', async (size) => {
-    const { world, cluster, clients, run, lock } = await missed(size);
-    const writing = outcomeOf(clients[size - 1].put('lock', 'data'));
+    const { world, cluster, clients, run, lock, write } = await missed(size);
+    const writing = write();
     expect(await world.runUntil(() => storesData(cluster.seats[0]), 1000)).toBe(true);
-    expect(await run(() => writing)).toBe(REFUSED);
+    expect(await run(() => writing)).toBe('locked');
     await world.run(20_000);
     expect(cluster.seats.every(storesLock)).toBe(true);
     expect(lock.signal.aborted).toBe(false);
@@ -35,10 +37,9 @@ describe('a write through a member that has missed a lock', () => {
   });
 
   it.each([3, 4, 5])('is refused on %i members while a minority that has the lock is frozen', async (size) => {
-    const { world, cluster, clients, run, lock } = await missed(size);
+    const { world, cluster, clients, run, lock, write } = await missed(size);
     for (const { node } of cluster.seats.slice(1, Math.ceil(size / 2))) world.stall(node, 8000);
-    const { calls } = cluster.seats[size - 1].node.core.cluster;
-    expect(await run(() => plainWrite(calls, 'lock', Buffer.from('data'), 600))).toBe('locked');
+    expect(await run(write)).toBe('locked');
     await world.run(20_000);
     expect([cluster.seats.every(storesLock), lock.signal.aborted]).toEqual([true, false]);
     await run(() => lock.release());

@@ -4,7 +4,6 @@ import { textBytes } from '../../basics/text.js';
 import { compareVersions, isLock } from '../../basics/version.js';
 import type { ListAdopter } from '../../consensus/list/list-adopter.js';
 import type { Formation } from '../../gossip/formation/formation.js';
-import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters, countersBy, type Log } from '../../ports/ports.js';
@@ -30,10 +29,11 @@ interface WritingNode extends HasBackend {
 
 export interface PlainWritesParts {
   readonly formation: Pick<Formation, 'arrival'>;
-  readonly state: OwnState;
   readonly adopter: Pick<ListAdopter, 'isFenced' | 'rightToVote'>;
 }
 
+/** Leaves time for a plain write, because a client's first attempt has 0.9 s. */
+const TRY_VOTE_MS = 500;
 const SPARING_LOCK: Condition = { isData: true, sparesLock: true };
 const BREAKING_LOCK: Condition = { isData: true, isForced: true };
 
@@ -123,28 +123,28 @@ export class PlainWrites {
 
   /** @param hasMetLock true if an earlier write of the key has just been lost to a lock */
   #voteOrWrite(value: PlainValue, hasMetLock: boolean, done: OnWritten): void {
-    const isLock = hasMetLock || this.#node.storesLock(value.key);
-    if (isLock || (this.#parts.adopter.isFenced(value.key) && this.#canVote)) this.#vote(value, isLock, done);
+    const isLocked = hasMetLock || this.#node.storesLock(value.key);
+    if (isLocked && !value.isForced) this.#vote(value, done);
+    else if (isLocked || this.#parts.adopter.isFenced(value.key)) this.#tryVote(value, done);
     else this.#write(value, done);
   }
 
-  get #canVote(): boolean {
-    const { majority, isCutOff } = this.#parts.state.now;
-    return majority === 'held' && !isCutOff;
+  /** For a key that is a lock as far as this node knows. It may just have been released. */
+  #vote(value: PlainValue, done: OnWritten): void {
+    void this.#holdFor(this.#decide(value), done, (outcome) => {
+      if (outcome.kind === 'written') done('quorum', outcome.entry);
+      else done(refusalFor(outcome), undefined);
+    });
   }
 
-  /**
-   * Without a majority, this node still stores the write, as it does for any other key. Only a known lock prevents that.
-   *
-   * @param isLock true if the key is a lock as far as this node knows
-   */
-  #vote(value: PlainValue, isLock: boolean, done: OnWritten): void {
-    void this.#holdFor(this.#decide(value), done, (outcome) => {
-      const { kind } = outcome;
-      const mayStore = value.isForced || (!isLock && (kind === 'undecided' || kind === 'unknown'));
-      if (kind === 'written') done('quorum', outcome.entry);
-      else if (mayStore) this.#write(value, kind === 'unknown' ? inDoubt(done) : done);
-      else done(refusalFor(outcome), undefined);
+  /** For a write that must also work without a majority. A plain write is safe too, because the voters warn of it. */
+  #tryVote(value: PlainValue, done: OnWritten): void {
+    const untilMs = Math.min(value.untilMs ?? Number.POSITIVE_INFINITY, this.#clock.clusterMs() + TRY_VOTE_MS);
+    const deciding = within(this.#clock, this.#decide({ ...value, untilMs }), TRY_VOTE_MS);
+    void this.#holdFor(deciding, done, (outcome) => {
+      if (outcome?.kind === 'written') done('quorum', outcome.entry);
+      else if (outcome?.kind === 'locked') done('locked', undefined);
+      else this.#write(value, outcome === undefined || outcome.kind === 'unknown' ? inDoubt(done) : done);
     });
   }
 
@@ -155,7 +155,7 @@ export class PlainWrites {
   #write(value: PlainValue, done: OnWritten): void {
     this.#attempt(value, (outcome, entry, lossWarning) => {
       // The parent's copy of the lock may be outdated.
-      if (outcome === 'locked' && !value.isForced) this.#vote(value, true, done);
+      if (outcome === 'locked' && !value.isForced) this.#vote(value, done);
       else if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
         void this.#confirm(value, entry, lossWarning, done);
       else done(outcome, entry);
