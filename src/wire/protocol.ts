@@ -16,6 +16,11 @@ export function passesRootLists(protocol: number): boolean {
   return protocol > PREVIOUS_PROTOCOL;
 }
 
+/** A node of 0.10.0 holds every conditional write for its TTL, so it doesn't pass `hold=true` on to its parent. */
+export function holdsLongByDefault(protocol: number): boolean {
+  return protocol === PREVIOUS_PROTOCOL;
+}
+
 export function tooOldText(nodeId: string): string {
   return `${nodeId} runs release 0.9.0 or earlier; upgrade it to 0.10.0 first`;
 }

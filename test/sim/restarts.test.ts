@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../src/operations/assessment.js';
 import { BRIEF_HOLD_S, IF_ABSENT } from '../../src/wire/conditional-change.js';
+import { PREVIOUS_PROTOCOL, PROTOCOL } from '../../src/wire/protocol.js';
 import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
@@ -162,6 +163,22 @@ describe('a value that is no lock', () => {
     expect((await change('held', {})).kind).toBe('undecided');
     await site.run(60);
     expect((await change('held', {})).kind).toBe('deleted');
+  });
+
+  test.each([
+    ['this release', PROTOCOL, IF_ABSENT, 'written'],
+    ['this release, with a hold', PROTOCOL, HELD_IF_ABSENT, 'undecided'],
+    ['0.10.0, which passes on no hold', PREVIOUS_PROTOCOL, IF_ABSENT, 'undecided'],
+  ])('keeps the hold of an attached node of %s', async (_, protocol, condition, kind) => {
+    const { site, nodes, start, change } = await cluster(1);
+    const child = site.start('child', 2, { seeds: [1], config: { inbound: 'false', protocol } });
+    await site.run(6);
+    expect((await change('key', condition, HOUR_S, child)).kind).toBe('written');
+    await site.stop(child);
+    await site.stop(nodes[0]);
+    start(1);
+    await site.run(20);
+    expect((await change('key', IF_ABSENT, HOUR_S)).kind).toBe(kind);
   });
 
   test('blocks other keys only briefly after a forced removal, and then goes on from its copy', async () => {

@@ -5,6 +5,7 @@ import { Turns } from '../../ports/timers.js';
 import type { ListedKey } from '../../ports/uplink.js';
 import type { ReadOutcome } from '../../replication/read-outcome.js';
 import type { ConditionalChange } from '../../wire/conditional-change.js';
+import { holdsLongByDefault } from '../../wire/protocol.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../wire/replica-codec.js';
 import type { QuestionOf, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import {
@@ -214,7 +215,9 @@ export class QuestionHandler {
     const fits =
       change.value === undefined || volunteers.hasRoomFor(child.clientAddress, change.key, change.value.bytes);
     const admitsDeletion = (): boolean => volunteers.hasRoomFor(child.clientAddress, change.key, EMPTY);
-    const outcome = fits ? await calls.change(change, admitsDeletion) : ({ kind: 'full' } as const);
+    const isLongHeld = change.condition.isLongHeld || holdsLongByDefault(child.protocol);
+    const asked = isLongHeld ? { ...change, condition: { ...change.condition, isLongHeld } } : change;
+    const outcome = fits ? await calls.change(asked, admitsDeletion) : ({ kind: 'full' } as const);
     child.questionsUnderWay--;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'change'>({ op: 'change', outcome }) });
   }
