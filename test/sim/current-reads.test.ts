@@ -1,6 +1,7 @@
 // Quorum reads and listings see every change that was confirmed before they began, on every kind of node.
 import { describe, expect, test } from 'vitest';
 import { isLock } from '../../src/basics/version.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { Site } from './world/site.js';
 
 const DAY_S = 86_400;
@@ -127,10 +128,10 @@ test('a lock keeps its mark on every node, also if an attached node takes it', a
     expect(['lock', 'created'].map((key) => isLock(core.store.get(key).version))).toEqual([true, false]);
 });
 
-test('a value for a month is held for a day, so the TTL limit of the voters stays at a day', async () => {
+test('a value for a month with a hold is held for a day, so the TTL limit of the voters stays at a day', async () => {
   const { site, nodes } = await cluster(3, 1, () => ({ maxTtlSeconds: 400 * DAY_S }));
   const value = { bytes: text('x'), ttlSeconds: 30 * DAY_S };
-  const outcome = await site.result(nodes[0].change({ key: 'once', condition: { ifNoneMatch: '*' }, value }));
+  const outcome = await site.result(nodes[0].change({ key: 'once', condition: HELD_IF_ABSENT, value }));
   expect([outcome.kind, outcome.entry.ttlSeconds]).toEqual(['written', 30 * DAY_S]);
   expect(nodes[0].core.cluster.voterTable.list.longestSeconds).toBe(DAY_S);
 });

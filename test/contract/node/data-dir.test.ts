@@ -42,7 +42,7 @@ test('a node that fails to start releases its data directory', async () => {
 
 test('a restarted node rejects conditional writes that could conflict with earlier ones, until an operator overrides it', async () => {
   const headers = ['Host: localhost', 'If-None-Match: *', 'X-TTL: 60'];
-  const create = async (port) => (await ask(port, 'PUT', '/v1/data/lock', { headers, body: 'x' })).status;
+  const create = async (port) => (await ask(port, 'PUT', '/v1/data/lock?hold=true', { headers, body: 'x' })).status;
   const clock = new SkippingClock();
   const first = await startTestNode({ dataDir }, silentLog, { clock });
   clock.skip(LISTEN_MS);
