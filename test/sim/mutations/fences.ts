@@ -16,11 +16,13 @@ export const FENCES: readonly Mutation[] = [
   {
     ...RACES,
     name: 'voters-fence-nothing',
+    seed: 4,
     plant: method(RegisterTable, 'fence', () => undefined),
   },
   {
     ...RACES,
     name: 'only-votes-fence-a-key',
+    seed: 4,
     plant: both(
       method(Registers, 'take', (_, take, step, mayTakeOffer) =>
         take(step.kind === 'prepare' ? withoutFence(step) : step, mayTakeOffer),
@@ -36,6 +38,7 @@ export const FENCES: readonly Mutation[] = [
   {
     ...RACES,
     name: 'fenced-keys-are-forgotten',
+    seed: 11,
     plant: method(Retention, 'isOver', (_, isOver, register) => isOver({ ...register, fenceMs: 0 })),
   },
   {
