@@ -195,12 +195,12 @@ export class ConditionalWriter {
       requestId,
       isRepeat: isRepeat(requestId),
       holdSeconds: next?.holdSeconds,
-      lockSeconds: condition.isLock ? ttlSeconds : undefined,
       lastingSeconds: condition.unconfirmedSeconds || undefined,
       isData: passesBlocks(condition, value === undefined),
       isForced: condition.isForced,
-      // Voters save an announced TTL before they answer. So announce it only if the write is likely.
+      // Voters save an announced TTL before they answer, and keep a fence. So announce them only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
+      lockSeconds: seemsMet && condition.isLock ? ttlSeconds : undefined,
       untilMs,
     };
     const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined);

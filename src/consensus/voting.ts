@@ -49,8 +49,11 @@ export class Voting {
   replicas: Pick<Writer, 'keep' | 'spread' | 'announce'> | undefined;
   readonly polls: Polls;
   /** Leaves out tasks, which clients can't list. */
-  readonly openVotes: OpenVotes = (isSelected) =>
-    this.registers.table.unsharedKeys((key) => isSelected(key) && !isReservedKey(key));
+  readonly openVotes: OpenVotes = (isSelected, listed) => {
+    const { table } = this.registers;
+    const unshared = table.unsharedKeys((key) => isSelected(key) && !isReservedKey(key));
+    return [...new Set([...unshared, ...listed.filter((key) => table.storesDataUnderFence(key))])];
+  };
   readonly #recalls: PendingValues;
 
   constructor(ports: ClusterPorts, outer: OuterParts, options: VotingOptions) {

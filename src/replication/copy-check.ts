@@ -90,7 +90,8 @@ export class CopyCheck {
 export function showsNoVoteBeyond(replies: readonly Told[], version: Version): boolean {
   // A voter forgets a decision only after it has stored it.
   return replies.every(
-    ({ accepted, fenceMs, held }) => !accepted && !fenceMs && compareVersions(held?.version ?? LOWEST, version) <= 0,
+    ({ accepted, mayBeLocked, held }) =>
+      !accepted && !mayBeLocked && compareVersions(held?.version ?? LOWEST, version) <= 0,
   );
 }
 

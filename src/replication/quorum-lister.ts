@@ -19,8 +19,8 @@ export type ListOutcome = CurrentPage | Unreached | { readonly kind: 'overloaded
 
 type VoterPage = Pick<ReplicaReply<'keys'>, 'keys' | 'versions' | 'open' | 'cursor' | 'cover'>;
 
-/** Returns the keys whose last vote may be decided, but hasn't reached this node's store. */
-export type OpenVotes = (isSelected: (key: string) => boolean) => readonly string[];
+/** Returns the keys whose last vote hasn't reached this node's store, and the listed keys that a lock may still take. */
+export type OpenVotes = (isSelected: (key: string) => boolean, listed: readonly string[]) => readonly string[];
 
 /** Returns one voter's part of a current page. */
 export function voterPage(store: Store, openVotes: OpenVotes, query: PageQuery): VoterPage {
@@ -30,7 +30,7 @@ export function voterPage(store: Store, openVotes: OpenVotes, query: PageQuery):
     key.startsWith(prefix) &&
     (start === undefined || compareKeys(key, start) > 0) &&
     (nextCursor === undefined || compareKeys(key, nextCursor) <= 0);
-  const open = openVotes(isWithin).toSorted(compareKeys);
+  const open = openVotes(isWithin, keys).toSorted(compareKeys);
   const cursor = open.length > limit ? open[limit - 1] : nextCursor;
   const versions = keys.map((key) => store.lastVersion(key) as Version);
   return { keys, versions, open: open.slice(0, limit), ...(cursor !== undefined && { cursor }) };

@@ -70,7 +70,15 @@ import {
   testimonyRow,
   voterListFields,
 } from './voter-list-codec.js';
-import { type Ballot, LOWEST, type RegisterPage, readScope, type StepResult, type VoteStep } from './votes.js';
+import {
+  type Ballot,
+  LOWEST,
+  type RegisterPage,
+  type RegisterRecord,
+  readScope,
+  type StepResult,
+  type VoteStep,
+} from './votes.js';
 
 const MAX_TEXT_BYTES = 8192;
 const readText = textUpTo(MAX_TEXT_BYTES);
@@ -97,10 +105,19 @@ const gone = orElse(
 const fences = optional('fences', listOf(MAX_REPLICA_ITEMS, upTo(MAX_EXPIRY_MS)));
 const fenceIn = (row: VoteRow): number => (row as VoteStep).fenceMs ?? 0;
 
+/** The positions of the rows with `mayBeLocked`. */
+const locked = optional('locked', listOf(MAX_REPLICA_ITEMS, upTo(MAX_REPLICA_ITEMS)));
+const mayBeLocked = (row: VoteRow): boolean => (row as RegisterRecord).mayBeLocked === true;
+
 function writeRows(map: Record<string, unknown>, data: Uint8Array, rows: readonly VoteRow[], lossMs?: number): void {
   map['data'] = data;
   map['more'] = encodeMore(rows);
   if (rows.some(fenceIn)) fences.write(rows.map(fenceIn), map);
+  if (rows.some(mayBeLocked))
+    locked.write(
+      rows.flatMap((row, at) => (mayBeLocked(row) ? at : [])),
+      map,
+    );
   map['receipts'] = encodeReceipts(rows, lossMs);
 }
 
@@ -114,6 +131,7 @@ function readRows<Row extends VoteRow>(
   if (more !== undefined && !addMore(rows, more)) invalid('more');
   for (const [at, fenceMs] of fences.read(map, shift)?.entries() ?? [])
     if (fenceMs > 0) Object.assign(rows[at] ?? invalid('fences'), { fenceMs: fenceMs + shift.decidedMs });
+  for (const at of locked.read(map, shift) ?? []) Object.assign(rows[at] ?? invalid('locked'), { mayBeLocked: true });
   if (receipts === undefined) return { rows, lossMs: undefined };
   const lossMs = receipts instanceof Uint8Array ? addReceipts(rows, receipts) : undefined;
   return { rows, lossMs: (lossMs ?? invalid('receipts')) || undefined };

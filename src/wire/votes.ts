@@ -105,6 +105,8 @@ export type StepResult =
       readonly lossMs?: number | undefined;
       /** Set while the key is fenced. See `VoteStep.fenceMs`. */
       readonly fenceMs?: number | undefined;
+      /** Set while the key is fenced, unless the voter knows that a decision has outranked every lock. */
+      readonly mayBeLocked?: true | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number }
@@ -119,6 +121,8 @@ export interface RegisterRecord {
   readonly decided?: Decided | undefined;
   /** The latest expiry of any lock that may have been proposed for the key. */
   readonly fenceMs?: number | undefined;
+  /** As in a `told`. */
+  readonly mayBeLocked?: true | undefined;
 }
 
 /** Whether the decision is a value that hasn't expired by `nowMs`. */
@@ -144,10 +148,10 @@ export function fenceOf({ decided, fenceMs = 0 }: Pick<RegisterRecord, 'decided'
 
 /**
  * Whether a lock may still take the place of this stored value, although none of these voters has that lock. A plain
- * write on a fenced key is safe from that only once a majority has accepted one later ballot.
+ * write on a key that may be locked is safe from that only once a majority has accepted one later ballot.
  */
 export function mayYieldToLock(told: readonly Told[], version: Version): boolean {
-  if (told.every(({ fenceMs }) => fenceMs === undefined) || isLock(version) || isDeletion(version)) return false;
+  if (!told.some(({ mayBeLocked }) => mayBeLocked) || isLock(version) || isDeletion(version)) return false;
   if (told.some(({ decided }) => decided && !isAdopted(decided) && compareVersions(decided.version, version) === 0))
     return false;
   const ballot = told[0]?.accepted ?? LOWEST;

@@ -114,7 +114,7 @@ describe('replica channel', () => {
     ballot: version,
     accepted: version,
     decided,
-    ...flags('keepsExpiry isFromStore'),
+    ...flags('keepsExpiry isFromStore mayBeLocked'),
     ...numbers('waitMs lossMs fenceMs'),
   };
   const terms = numbers('capacity maxTtl');

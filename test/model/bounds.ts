@@ -121,6 +121,7 @@ export const QUICK_FENCES: readonly FenceSearch[] = [
     'proposers-drop-the-fence',
     'offers-may-drop-the-fence',
     'new-voters-do-not-warn',
+    'any-vote-ends-the-warnings',
   ),
   fences(4, 'new-voters-copy-only-fences-with-votes', 'four-voters-take-lock-offers'),
 ];

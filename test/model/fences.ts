@@ -10,6 +10,7 @@ export type FenceDefect =
   | 'offers-may-drop-the-fence'
   | 'new-voters-copy-only-fences-with-votes'
   | 'new-voters-do-not-warn'
+  | 'any-vote-ends-the-warnings'
   | 'four-voters-take-lock-offers';
 
 export interface FenceSearch {
@@ -26,6 +27,8 @@ interface Voter {
   readonly accepted: number;
   readonly vote: Vote;
   readonly isFenced: boolean;
+  /** The highest ballot that a lock may have, or 0 if the voter knows that a decision has outranked it. */
+  readonly lockBallot: number;
   readonly storesWrite: boolean;
   readonly isLearning: boolean;
 }
@@ -53,7 +56,15 @@ type Step = readonly [label: string, next: State];
 
 const ROLES: readonly Role[] = ['claim', 'release', 'check'];
 const BALLOTS: Readonly<Record<Role, readonly number[]>> = { claim: [2], release: [4], check: [1, 3, 5] };
-const EMPTY: Voter = { promised: 0, accepted: 0, vote: 'none', isFenced: false, storesWrite: false, isLearning: false };
+const EMPTY: Voter = {
+  promised: 0,
+  accepted: 0,
+  vote: 'none',
+  isFenced: false,
+  lockBallot: 0,
+  storesWrite: false,
+  isLearning: false,
+};
 const IDLE: Proposer = { phase: 'idle', ballot: 0, count: 0, accepted: 0, vote: 'none', hasFence: false };
 const FAILED: Proposer = { ...IDLE, phase: 'failed' };
 
@@ -73,6 +84,7 @@ class Rules {
       if (voter.isLearning) yield* this.#learn(state, at);
       else for (const role of ROLES) yield* this.#answer(state, role, at);
       yield* this.#acknowledge(state, at);
+      yield* this.#commit(state, at);
       yield* this.#forget(state, at);
       if (state.restartedAt < 0) yield [`${at} restarts`, this.#restarted(state, at)];
     }
@@ -117,8 +129,8 @@ class Rules {
   }
 
   #promised(role: Role, ballot: number, voter: Voter): Voter {
-    const isFenced = voter.isFenced || (role === 'claim' && this.#defect !== 'only-votes-fence-a-key');
-    return { ...voter, promised: ballot, isFenced };
+    const fences = role === 'claim' && this.#defect !== 'only-votes-fence-a-key';
+    return { ...voter, promised: ballot, ...(fences && { isFenced: true, lockBallot: ballot }) };
   }
 
   #prepared(role: Role, proposer: Proposer, voter: Voter): readonly [Proposer, Voter] {
@@ -161,7 +173,14 @@ class Rules {
     const isFenced = voter.isFenced || vote === 'lock' || (hasFence && this.#defect !== 'proposers-drop-the-fence');
     return [
       count < this.#majority ? { ...proposer, phase: 'accepting', count } : { ...IDLE, phase: 'decided', ballot, vote },
-      { ...voter, promised: ballot, accepted: ballot, vote, isFenced },
+      {
+        ...voter,
+        promised: ballot,
+        accepted: ballot,
+        vote,
+        isFenced,
+        lockBallot: vote === 'lock' ? ballot : voter.lockBallot,
+      },
     ];
   }
 
@@ -169,9 +188,20 @@ class Rules {
   *#acknowledge(state: State, at: number): Generator<Step> {
     const voter = state.voters[at] as Voter;
     if (voter.storesWrite || state.acks >= this.#majority || state.check.phase !== 'idle') return;
-    const warns = voter.isFenced || (voter.isLearning && this.#defect !== 'new-voters-do-not-warn');
+    const warns = voter.lockBallot > 0 || (voter.isLearning && this.#defect !== 'new-voters-do-not-warn');
     const voters = state.voters.with(at, { ...voter, storesWrite: true });
     yield [`${at} stores the write`, { ...state, voters, acks: state.acks + 1, isWarned: state.isWarned || warns }];
+  }
+
+  /** A voter stops warning once it hears that data was decided under a ballot above every lock's. */
+  *#commit(state: State, at: number): Generator<Step> {
+    const voter = state.voters[at] as Voter;
+    const isFinal = ({ phase }: Proposer): boolean =>
+      phase === 'decided' || (phase === 'accepting' && this.#defect === 'any-vote-ends-the-warnings');
+    const outranks = (each: Proposer): boolean =>
+      isFinal(each) && each.vote === 'data' && each.ballot > voter.lockBallot;
+    if (voter.lockBallot > 0 && [state.release, state.check].some(outranks))
+      yield [`${at} hears of a decision`, { ...state, voters: state.voters.with(at, { ...voter, lockBallot: 0 }) }];
   }
 
   /** A voter forgets a vote for data once its store has that data or the write. Its proposer has given up by then. */
@@ -200,7 +230,8 @@ class Rules {
   *#learn(state: State, at: number): Generator<Step> {
     for (const teachers of groupsOf(state.voters.toSpliced(at, 1), Math.ceil(this.#size / 2))) {
       const learned = teachers.reduce(this.#copied, { ...(state.voters[at] as Voter), isLearning: false });
-      yield [`${at} learns`, { ...state, voters: state.voters.with(at, learned) }];
+      const lockBallot = learned.lockBallot > 0 ? Math.max(...state.voters.map(({ promised }) => promised)) : 0;
+      yield [`${at} learns`, { ...state, voters: state.voters.with(at, { ...learned, lockBallot }) }];
     }
   }
 
@@ -208,12 +239,14 @@ class Rules {
     const { accepted, vote } = teacher.accepted > own.accepted ? teacher : own;
     const isCopied = teacher.vote !== 'none' || this.#defect !== 'new-voters-copy-only-fences-with-votes';
     const isFenced = own.isFenced || (teacher.isFenced && isCopied);
+    const lockBallot = Math.max(own.lockBallot, isCopied ? teacher.lockBallot : 0);
     return {
       ...own,
       promised: accepted,
       accepted,
       vote,
       isFenced,
+      lockBallot,
       storesWrite: own.storesWrite || teacher.storesWrite,
     };
   };
@@ -236,7 +269,7 @@ function groupsOf([first, ...rest]: readonly Voter[], size: number): readonly (r
 /** The voters are interchangeable, so states that differ only in their order get the same name. */
 function nameOf({ voters, claim, release, check, acks, isWarned, restartedAt }: State): string {
   const ofVoter = (voter: Voter): string =>
-    `${voter.promised}${voter.accepted}${voter.vote[0]}${+voter.isFenced}${+voter.storesWrite}${+voter.isLearning}`;
+    `${voter.promised}${voter.accepted}${voter.vote[0]}${+voter.isFenced}${voter.lockBallot}${+voter.storesWrite}${+voter.isLearning}`;
   const ofProposer = ({ phase, ballot, count, accepted, vote, hasFence }: Proposer): string =>
     `${phase[0]}${ballot}${count}${accepted}${vote[0]}${+hasFence}`;
   const names = [...voters.map(ofVoter).sort(), ...[claim, release, check].map(ofProposer)];

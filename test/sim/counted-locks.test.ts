@@ -5,6 +5,7 @@ import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
 import { plainWrite } from '../support/plain-write.js';
 import { outcomeOf, REFUSED, start } from './lock-stage.js';
 import { recovered } from './scenarios/jobs/jobs.js';
+import { between } from './scenarios/random.js';
 
 const DAY_MS = 86_400_000;
 
@@ -99,6 +100,28 @@ describe('beside a node of 0.10.0, a replaced lock that too few voters can prove
     expect(await run(() => clients[0].get('lock'))).toBe('data');
     expect(await run(() => clients[0].delete('lock'))).toBe(true);
   });
+});
+
+it('beside a node of 0.10.0, a refused claim blocks no put while a voter is down', async () => {
+  const { world, cluster, clients, run } = await start(3, { protocol: PREVIOUS_PROTOCOL }, true);
+  world.stall(cluster.seats[1].node, DAY_MS);
+  await world.run(3000);
+  world.network.setBase({ delay: { kind: 'uniform', minMs: 0.2, maxMs: 6 } });
+  const rng = world.fork('races');
+  const soon = (call) => world.clock.sleep(between(rng, 0, 12)).then(call);
+  async function race(at) {
+    const key = `lock-${at}`;
+    await world.clock.sleep(at * 15);
+    const [lock] = await Promise.all([
+      soon(() => clients[at % 2 ? 0 : 2].claim(key, { wait: 0, ttl: 600 }).catch(() => undefined)),
+      soon(() => outcomeOf(clients[[2, 0, 3, 3][at % 4]].put(key, 'data', { ttl: 600 }))),
+    ]);
+    await lock?.release();
+    await world.clock.sleep(1000);
+    return outcomeOf(clients[0].put(key, 'later'));
+  }
+  const outcomes = await run(() => Promise.all(Array.from({ length: 100 }, (_, at) => race(at))));
+  expect(new Set(outcomes)).toEqual(new Set(['written']));
 });
 
 describe('votes for locks are counted', () => {

@@ -343,6 +343,21 @@ test.each([0, 1])("quick restarts in turn don't stop purges, if each takes %f s"
   }
 });
 
+test("released locks don't start purges that would spare them", async () => {
+  const { site, nodes, calls, remove } = await setUp();
+  const purges = () => nodes.map(({ metrics }) => metrics.value('repram_purges_total', { outcome: 'done' }));
+  for (const key of times(60, (at) => `lock/${at}`.padEnd(900, 'x'))) {
+    const claim = calls(nodes[0]).writeIf(key, Buffer.of(1), 600, { ifNoneMatch: '*', isLock: true });
+    if ((await site.result(claim)).kind === 'written') await remove(key);
+  }
+  const { forgettableBytes, maxForgettableBytes } = nodes[0].core.store;
+  expect(forgettableBytes.values).toBeGreaterThan(maxForgettableBytes);
+  await site.run(30);
+  const before = purges();
+  await site.run(60);
+  expect(purges()).toEqual(before);
+});
+
 test("a small member doesn't interrupt a purge that takes seconds to send", async () => {
   const { site, nodes, remove, until } = await setUp(3, (machine) => ({
     maxStorageBytes: machine === 3 ? CAP : 100 * CAP,

@@ -46,6 +46,14 @@ describe('a write through a member that has missed a lock', () => {
     expect(await run(() => clients[1].claim('lock', { wait: 0 }))).toBeDefined();
   });
 
+  it('never shows in a current listing', async () => {
+    const { world, clients, run, write } = await missed(3);
+    const writing = write();
+    await world.run(50);
+    const first = await run(() => clients[0].list('lo', { values: true })[Symbol.asyncIterator]().next());
+    expect([first.value.text(), await run(() => writing)]).toEqual([expect.stringContaining('holder'), 'locked']);
+  });
+
   it("doesn't starve the holder if more writes follow than that member can settle", async () => {
     const { world, cluster, program, clients, slow, run } = await start(3, {}, true);
     for (const from of [0, 1]) slow(from, 2, 300);
@@ -169,6 +177,27 @@ describe('a lock whose end one voter has missed', () => {
     await AFTERWARDS[fault](stage);
     expect(await run(() => clients[2].delete('lock'))).toBe(true);
     expect(await run(() => clients[2].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it.each([3, 5])("doesn't return on %i members, if that voter's clock stood still", async (size) => {
+    const { world, cluster, clients, run } = await start(size, {}, true);
+    const paused = cluster.seats[size - 1];
+    const lock = await run(() => clients[0].claim('lock'));
+    await world.run(1000);
+    const pauseMs = 40_000;
+    const monotonicMs = paused.node.clock.monotonicMs.bind(paused.node.clock);
+    const fromMs = monotonicMs();
+    world.stall(paused.node, pauseMs);
+    paused.node.clock.monotonicMs = () => Math.max(fromMs, monotonicMs() - pauseMs);
+    cluster.machine(paused).wall.offsetMs -= pauseMs;
+    await world.run(4000);
+    await run(() => lock.release());
+    await world.run(32_000);
+    await run(() => clients[0].put('lock', 'data', { ttl: 600 }));
+    for (const ms of [6000, 6000, 40_000]) {
+      await world.run(ms);
+      for (const at of [size - 1, 0]) expect(await run(() => clients[at].get('lock'))).toBe('data');
+    }
   });
 
   it.each(Object.keys(ENDS))("doesn't return after a %s, if that voter froze just before its commit", async (end) => {

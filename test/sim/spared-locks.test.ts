@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Decider } from '../../src/consensus/deciding/decider.js';
 import { plainWrite } from '../support/plain-write.js';
 import { outcomeOf, REFUSED, start } from './lock-stage.js';
 
@@ -125,6 +126,28 @@ describe('a lock', () => {
     await run(() => clients[at].put('lock', 'data', { force: true, ttl: 1 }));
     await world.run(2000);
     expect(await run(() => clients[2].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it("that has been released doesn't make later writes vote, even under the next list", async () => {
+    const { world, cluster, clients, run } = await start(3);
+    await run(async () => (await clients[0].claim('lock', { ttl: TTL_S })).release());
+    const { voterTable } = cluster.seats[0].node.core.cluster;
+    const { list } = voterTable;
+    expect(await world.runUntil(() => voterTable.list !== list, 60_000)).toBe(true);
+    await world.run(2000);
+    const asked = vi.spyOn(Decider.prototype, 'decide');
+    onTestFinished(() => asked.mockRestore());
+    for (const client of clients) await run(() => client.put('lock', 'data').then(() => client.get('lock')));
+    expect(asked).not.toHaveBeenCalled();
+  });
+
+  it('that is gone gets no fence from a refused renewal', async () => {
+    const { world, cluster, run } = await start(3);
+    const renewal = { ifMatch: '"old"', isLock: true };
+    const { calls } = cluster.seats[0].node.core.cluster;
+    expect(await run(() => calls.writeIf('lock', Buffer.of(1), 600, renewal))).toMatchObject({ kind: 'unmet' });
+    await world.run(30_000);
+    expect(cluster.seats.slice(0, 3).map(({ node }) => node.metrics.value('repram_registers'))).toEqual([0, 0, 0]);
   });
 
   it("that has been released doesn't stop a cut-off member's local write", async () => {

@@ -74,7 +74,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     replacesValue: fc.boolean(),
   });
   // On the wire, a wait of 0 means that the key isn't blocked.
-  const blocks = someOf({ waitMs: fc.integer({ min: 1 }), fenceMs });
+  const blocks = someOf({ waitMs: fc.integer({ min: 1 }), fenceMs, mayBeLocked: flag });
   const results: fc.Arbitrary<StepResult> = fc.oneof(
     fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const, { kind: 'unsaved' } as const),
     fc.constant({ kind: 'declined' } as const),
@@ -91,7 +91,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     }),
   );
   const records: fc.Arbitrary<RegisterRecord> = fc
-    .tuple(keys, optional(versions), optional(decided), someOf({ fenceMs }))
+    .tuple(keys, optional(versions), optional(decided), someOf({ fenceMs, mayBeLocked: flag }))
     .map(([key, accepted, of, fence]) => ({
       key,
       ...(accepted && { accepted }),

@@ -29,7 +29,7 @@ interface WritingNode extends HasBackend {
 
 export interface PlainWritesParts {
   readonly formation: Pick<Formation, 'arrival'>;
-  readonly adopter: Pick<ListAdopter, 'isFenced' | 'rightToVote'>;
+  readonly adopter: Pick<ListAdopter, 'mayBeLocked' | 'countsLocks' | 'rightToVote'>;
 }
 
 /** Leaves time for a plain write, because a client's first attempt has 0.9 s. */
@@ -123,9 +123,11 @@ export class PlainWrites {
 
   /** @param hasMetLock true if an earlier write of the key has just been lost to a lock */
   #voteOrWrite(value: PlainValue, hasMetLock: boolean, done: OnWritten): void {
+    const { adopter } = this.#parts;
     const isLocked = hasMetLock || this.#node.storesLock(value.key);
     if (isLocked && !value.isForced) this.#vote(value, done);
-    else if (isLocked || this.#parts.adopter.isFenced(value.key)) this.#tryVote(value, done);
+    // Only for 0.10.0: a count may leave a key blocked for votes, although it has no lock.
+    else if (isLocked || (adopter.mayBeLocked(value.key) && !adopter.countsLocks)) this.#tryVote(value, done);
     else this.#write(value, done);
   }
 
@@ -166,7 +168,7 @@ export class PlainWrites {
   #attempt(value: PlainValue, done: OnAttempt): void {
     const { adopter } = this.#parts;
     this.#node.backend.write(value, (outcome, entry, lossWarning) => {
-      const mayMeetLock = adopter.isFenced(value.key) || adopter.rightToVote.lacksFences;
+      const mayMeetLock = adopter.mayBeLocked(value.key) || adopter.rightToVote.lacksFences;
       done(outcome, entry, mayMeetLock ? bothWarnings(lossWarning, OVERTAKEN) : lossWarning);
     });
   }

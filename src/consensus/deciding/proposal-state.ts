@@ -27,6 +27,7 @@ import {
   entryOf,
   holdLeftMs,
   isLive,
+  isLockUnder,
   LOWEST,
   lookAt,
   MAX_FORMER,
@@ -246,7 +247,7 @@ export class ProposalState {
     this.#blockedMs = Math.max(...told.map(({ waitMs = 0 }) => waitMs));
     this.#lossMs = Math.max(this.#polls.list?.era.sinceMs ?? 0, ...told.map(({ lossMs = 0 }) => lossMs));
     this.#foundFenceMs = Math.max(...told.map(({ fenceMs = 0 }) => fenceMs)) || undefined;
-    const state = stateOf(told);
+    const state = this.#withTrueExpiry(stateOf(told), told, askedMs);
     if (hasReplacedLock(state, this.#ports.clock.nowMs()))
       return this.#polls.countsLocks ? this.#countLock(ballot, told, askedMs) : this.#restoreLock(ballot, state);
     const lost = told.length === this.#voterCount ? this.#lostIn(state) : undefined;
@@ -258,6 +259,17 @@ export class ProposalState {
     // A lost value counts as expired, unless somebody may hold it.
     const decided = waitMs > 0 ? lost : { ...lost, expiresAtMs: askedMs };
     return this.#propose(ballot, { decided, isAgreed: false, newest: decided }, askedMs);
+  }
+
+  /**
+   * If a voter's clock has stood still, its vote for a lock can outlast the fences of the votes that have outranked it.
+   * So a replaced lock has expired if the cluster time says so, and some voter has no fence. Neither would be enough alone.
+   */
+  #withTrueExpiry(state: KeyState, told: readonly Told[], askedMs: number): KeyState {
+    const { decided: lock, newest } = state;
+    if (!isLockUnder(lock, newest?.version) || told.every(({ fenceMs }) => fenceMs !== undefined)) return state;
+    const isOver = this.#ports.clock.sinceMs(lock.version.ms) > lock.ttlSeconds * 1000 + FENCE_SLACK_MS;
+    return isOver ? { ...state, decided: { ...lock, expiresAtMs: Math.min(lock.expiresAtMs, askedMs) } } : state;
   }
 
   /** Only for 0.10.0: see `counted-locks`. */

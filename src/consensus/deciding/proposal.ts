@@ -41,7 +41,7 @@ export interface Proposal {
   /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
   readonly holdSeconds?: number | undefined;
-  /** Set if `plan` may choose a lock: its TTL, as far as that is known. The voters fence the key for as long. */
+  /** The TTL of the lock that `plan` is expected to choose. An unexpected lock needs another round for its fence. */
   readonly lockSeconds?: number | undefined;
   /** If set, `nothing` leaves a lasting deletion for at least this long, even if the key has no value. */
   readonly lastingSeconds?: number | undefined;

@@ -203,9 +203,9 @@ export class ListAdopter implements VotersView, ElectorView {
     return lacksFences || version.ms <= votingSinceMs || this.#parts.registers.mayOvertake(key, version);
   }
 
-  /** Whether this voter knows of a fence on the key. */
-  isFenced(key: string): boolean {
-    return this.#parts.registers.table.isFenced(key);
+  /** See `RegisterTable.mayBeLocked`. */
+  mayBeLocked(key: string): boolean {
+    return this.#parts.registers.table.mayBeLocked(key);
   }
 
   /** See `CountingPeriod`. */

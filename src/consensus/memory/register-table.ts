@@ -60,6 +60,8 @@ export interface Register extends Counted {
   untilMs: number;
   /** 0 if the key has never been fenced. */
   fenceMs: number;
+  /** No lock that this voter has heard of has a higher ballot. Unset once a later decision has outranked them all. */
+  lockBallot: Ballot | undefined;
   /** Set while the accepted value isn't in the store: the monotonic time of the accept or of the last report. */
   unsharedMs: number | undefined;
 }
@@ -146,9 +148,23 @@ export class RegisterTable {
     return register !== undefined && this.#retention.isFenced(register);
   }
 
-  fence(register: Register, fenceMs: number): void {
-    if (fenceMs <= register.fenceMs) return;
-    register.fenceMs = fenceMs;
+  /** Whether a lock may be in force, or may still be restored. Plain writes and reads of the key then need a vote. */
+  mayBeLocked(key: string): boolean {
+    const register = this.#registers.get(key);
+    return register?.lockBallot !== undefined && this.#retention.isFenced(register);
+  }
+
+  /** Whether the store has a value that a lock may still replace. */
+  storesDataUnderFence(key: string): boolean {
+    return this.mayBeLocked(key) && !isLock(this.#store.lastVersion(key) ?? LOWEST);
+  }
+
+  /** @param lockBallot `undefined` if a vote only passes the fence on */
+  fence(register: Register, fenceMs: number, lockBallot: Ballot | undefined): void {
+    const isNews = lockBallot !== undefined && compareVersions(lockBallot, register.lockBallot ?? LOWEST) > 0;
+    if (fenceMs === 0 || !(isNews || fenceMs > register.fenceMs)) return;
+    if (isNews) register.lockBallot = lockBallot;
+    register.fenceMs = Math.max(register.fenceMs, fenceMs);
     this.#renumber(register);
   }
 
@@ -200,11 +216,11 @@ export class RegisterTable {
     for (const register of this.#changes.values(from + 1)) {
       if (looks++ === PAGE.records || bytes >= PAGE.bytes)
         return { records, next, isLast: false, floor: this.floor, lossMs };
-      const { key, serial, accepted, decided, fenceMs } = register;
+      const { key, serial, accepted, decided, fenceMs, lockBallot } = register;
       next = serial;
       // The learner would keep a finished key until its own next sweep.
       if (this.#retire(register)) continue;
-      records.push({ key, accepted, decided, fenceMs: fenceMs || undefined });
+      records.push({ key, accepted, decided, fenceMs: fenceMs || undefined, mayBeLocked: lockBallot && true });
       bytes += key.length + sizeOf(decided) + (decided?.former.length ?? 0) * VERSION_BYTES;
       bytes += decided?.receipts?.length ?? 0;
     }
@@ -307,6 +323,7 @@ export class RegisterTable {
       steppedMs: addedMs,
       untilMs: this.#clock.nowMs(),
       fenceMs: 0,
+      lockBallot: undefined,
       unsharedMs: undefined,
       bytes: 0,
       account: 'own',

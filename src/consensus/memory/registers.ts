@@ -143,20 +143,23 @@ export class Registers {
     const record = { key, accepted: ballot, decided: this.table.canStore(step, whole) ? whole : withoutValue(whole) };
     const hasRoom = register !== undefined || this.table.budget.hasRoom(false);
     if (hasRoom && !this.#isOutdatedLock(key, decided)) this.#copy(record, this.#lists);
+    // A majority keeps this vote until the fence ends, so no earlier lock can win any more.
+    if (register?.lockBallot && !isLock(decided.version) && compareVersions(ballot, register.lockBallot) > 0)
+      register.lockBallot = undefined;
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
 
   /**
    * Whether a conditional write could get a higher version than this plain write without having seen it. That is only
-   * possible if this node made a Paxos promise before the write arrived, possibly before a restart. On a fenced
-   * key, a lock may be restored over the write.
+   * possible if this node made a Paxos promise before the write arrived, possibly before a restart. A lock
+   * may also be restored over the write.
    */
   mayOvertake(key: string, version: Version): boolean {
     if (version.ms < this.#clock.startMs) return true;
     const register = this.table.get(key);
     if (register === undefined) return false;
-    if (this.table.isFenced(key)) return true;
+    if (this.table.mayBeLocked(key)) return true;
     if (compareReadings(register.highest, version) < 0) return false;
     // A decided value is also replicated as a write. That write can't be overtaken by its own decision.
     return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
@@ -173,10 +176,12 @@ export class Registers {
   learn(records: readonly RegisterRecord[], floor: Ballot, lossMs = 0): void {
     this.table.lossMs = Math.max(this.table.lossMs, lossMs);
     this.table.raiseFloor(floor);
+    // A record doesn't say which ballot its fence is for. Every ballot of the earlier lists is lower than this one.
+    const lockBallot = { ...LOWEST, ms: this.#clock.clusterMs() };
     for (const record of records) {
       this.#copy(record, 0);
       const register = this.table.get(record.key) ?? this.table.add(record.key, this.table.floor);
-      this.table.fence(register, fenceOf(record));
+      this.table.fence(register, fenceOf(record), record.mayBeLocked && lockBallot);
       register.addedMs = this.#clock.monotonicMs();
     }
   }
@@ -189,7 +194,7 @@ export class Registers {
     const own = isSame(register.decided, decided) ? register.decided?.bytes : undefined;
     if (!this.#set(register, accepted, own && decided?.bytes ? withBytes(decided, own) : decided)) return;
     register.acceptedUnder = acceptedUnder;
-    this.table.fence(register, fenceOf({ decided }));
+    this.table.fence(register, fenceOf({ decided }), accepted);
     // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
     register.steppedMs = Math.max(ownMs, register.steppedMs - this.#clock.sinceMs(accepted.ms));
   }
@@ -205,7 +210,7 @@ export class Registers {
     const { ballot } = step;
     if (!this.#assertions.holds(compareVersions(ballot, register.promised) >= 0, 'a promise never falls')) return false;
     register.promised = ballot;
-    this.table.fence(register, fenceOf(step));
+    this.#fence(register, step);
     register.steppedMs = this.#clock.monotonicMs();
     if (!ballot.origin.endsWith(NO_CHANGE_SUFFIX)) this.#raise(register, ballot);
     return true;
@@ -265,8 +270,14 @@ export class Registers {
     // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
     const kept = own && decided ? withBytes(decided, own.bytes) : decided;
     const register = known ?? this.table.add(key, ballot);
-    this.table.fence(register, fenceOf(step));
+    this.#fence(register, step);
     return this.#set(register, ballot, kept) ? { kind: 'accepted' } : tryLater(step);
+  }
+
+  #fence(register: Register, step: VoteStep): void {
+    const { kind, ballot, decided } = step;
+    const isForLock = kind === 'prepare' || (decided !== undefined && isLock(decided.version));
+    this.table.fence(register, fenceOf(step), isForLock ? ballot : undefined);
   }
 
   /** Only for 0.10.0: see `counted-locks`. */
@@ -298,7 +309,16 @@ export class Registers {
     const isDecided = order === 0;
     const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
     const fenceMs = register && this.table.isFenced(key) ? register.fenceMs : undefined;
-    const told = withinLimit({ kind: 'told', accepted, decided, held, isDecided: isDecided || undefined, fenceMs });
+    const mayBeLocked = (fenceMs !== undefined && register?.lockBallot !== undefined) || undefined;
+    const told = withinLimit({
+      kind: 'told',
+      accepted,
+      decided,
+      held,
+      isDecided: isDecided || undefined,
+      fenceMs,
+      mayBeLocked,
+    });
     const lossMs = this.table.recentLossMs;
     return lossMs === undefined ? told : { ...told, lossMs };
   }

@@ -17,6 +17,7 @@ export interface PurgedVotes {
   readonly registers: {
     readonly table: {
       hasUnstoredDeletions(ageMs: number): boolean;
+      isFenced(key: string): boolean;
       hasVoteBefore(deletion: KeyVersion): boolean;
       dropVotesUpTo(deletion: KeyVersion): boolean;
     };
@@ -73,6 +74,11 @@ export class PurgeAnswers {
     else if (this.#votes.adopter.isLearning) return false;
     if (step === 'check') purges.check(ms);
     return step !== 'apply' || entries.every((entry) => this.#apply(entry));
+  }
+
+  /** A purge would spare the deletion of such a key. */
+  isFenced(key: string): boolean {
+    return this.#votes.registers.table.isFenced(key);
   }
 
   /** Returns true if no value that the deletion replaces can return from this node. */

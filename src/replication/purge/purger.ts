@@ -128,11 +128,14 @@ export class Purger {
 
   /** The deletions of values stay while there is room, because a purge can cost absent nodes their unconfirmed writes. */
   async #search(wantsValues: boolean): Promise<readonly Entry[]> {
-    const [{ clock, store }, { minAgeMs }] = [this.#ports, this.#parts];
+    const { clock, store } = this.#ports;
+    const { minAgeMs, own } = this.#parts;
     const withValues = wantsValues || store.forgettableBytes.values > store.maxForgettableBytes;
     const isDue = ({ key, version, createdMs }: Entry): boolean =>
       clock.sinceMs(version.ms) >= minAgeMs &&
-      (isReservedKey(key) ? clock.nowMs() - createdMs >= TASKS_AGE_MS : withValues && !isLasting(version));
+      (isReservedKey(key)
+        ? clock.nowMs() - createdMs >= TASKS_AGE_MS
+        : withValues && !isLasting(version) && !own.isFenced(key));
     const entries: Entry[] = [];
     let bytes = 0;
     for (let left = Math.min(store.size, MAX_LOOKS); left > 0 && bytes < MAX_PURGE_BYTES; left -= LOOKS_AT_A_TIME) {

@@ -28,9 +28,9 @@ export const FENCES: readonly Mutation[] = [
         take(step.kind === 'prepare' ? withoutFence(step) : step, mayTakeOffer),
       ),
       method(Registers, 'vouch', ({ table }, vouch, step) => {
-        const fenceMs = table.get(step.key)?.fenceMs ?? 0;
+        const { fenceMs = 0, lockBallot } = table.get(step.key) ?? {};
         const hasVouched = vouch(step);
-        Object.assign(table.get(step.key) ?? {}, { fenceMs });
+        Object.assign(table.get(step.key) ?? {}, { fenceMs, lockBallot });
         return hasVouched;
       }),
     ),
@@ -53,7 +53,7 @@ export const FENCES: readonly Mutation[] = [
     name: 'reads-ignore-fences',
     plant: method(Registers, 'take', (_, take, step, mayTakeOffer) => {
       const result = take(step, mayTakeOffer);
-      return step.kind === 'look' && result.kind === 'told' ? { ...result, fenceMs: undefined } : result;
+      return step.kind === 'look' && result.kind === 'told' ? { ...result, mayBeLocked: undefined } : result;
     }),
   },
 ];

@@ -30,7 +30,7 @@ async function writeUnderOutdatedLock(isForced: boolean) {
   };
   const parts = {
     formation: { arrival: () => undefined },
-    adopter: { isFenced: () => false, rightToVote: { lacksFences: false } },
+    adopter: { mayBeLocked: () => false, rightToVote: { lacksFences: false } },
   };
   const writes = new PlainWrites(ports, { writeTimeoutMs: 5000 }, parts, { backend, storesLock: () => false, writeIf });
   const value = { key: 'k', bytes: Uint8Array.of(1), ttlSeconds: 60, isForced };

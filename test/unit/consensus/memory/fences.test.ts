@@ -41,17 +41,18 @@ test('a promise alone fences the key until the lock would have expired', async (
 });
 
 test('a voter that has only accepted the release keeps that vote, and no purge drops it', async () => {
-  const { time, registers, release, warns } = voter();
+  const { time, registers, release } = voter();
   const deletion = release();
   await time.run(LOCK_MS / 2);
-  expect([registers.table.dropVotesUpTo(deletion), warns()]).toEqual([false, true]);
+  expect(registers.table.dropVotesUpTo(deletion)).toBe(false);
   expect(registers.look('k').accepted).toBeDefined();
   await time.run(LOCK_MS);
   expect(registers.table.size).toBe(0);
 });
 
 test('a voter that has missed a purge keeps its fence and its ballot', () => {
-  const { store, registers, version, release, warns } = voter();
+  const { store, registers, version, promise, release, warns } = voter();
+  promise();
   release();
   store.forget('k');
   registers.table.dropMissedVotes(version(3).ms);
@@ -59,12 +60,22 @@ test('a voter that has missed a purge keeps its fence and its ballot', () => {
   expect(registers.look('k')).toMatchObject({ accepted: version(2), decided: undefined });
 });
 
+test('a voter stops warning once it knows a later decision, but keeps the fence', () => {
+  const { registers, fenceMs, version, value, promise, warns } = voter();
+  const commit = (ms) => registers.commit({ kind: 'commit', key: 'k', ballot: version(ms), decided: value(ms) });
+  promise();
+  commit(0);
+  expect(warns()).toBe(true);
+  commit(2);
+  expect([warns(), registers.look('k').fenceMs]).toEqual([false, fenceMs]);
+});
+
 test('a new voter copies a fence that has no vote', () => {
   const old = voter();
   old.promise();
   const fresh = voter(old.time);
   fresh.registers.learn(old.registers.table.page().records, LOWEST);
-  expect(fresh.registers.look('k').fenceMs).toBe(old.fenceMs);
+  expect([fresh.registers.look('k').fenceMs, fresh.warns()]).toEqual([old.fenceMs, true]);
 });
 
 test('a fenced voter takes only an offer that passes its fence on', () => {
@@ -87,18 +98,19 @@ test("fences take a share of the votes' budget, and then storage", () => {
 });
 
 test('a plain write on a fenced key is final only after a majority has accepted one later ballot', () => {
-  const { fenceMs, version, value } = voter();
+  const { version, value } = voter();
+  const mayBeLocked = true;
   const write = version(5);
   const yields = (first, second = {}, stored = write) => mayYieldToLock([first, second], stored);
-  const later = { fenceMs, accepted: version(6) };
-  const inherited = { fenceMs, accepted: version(6, 'a+b') };
-  const earlier = { fenceMs, accepted: version(4) };
-  expect([yields({ fenceMs }), yields(later), yields(inherited, inherited), yields(earlier, earlier)]).toEqual([
+  const later = { mayBeLocked, accepted: version(6) };
+  const inherited = { mayBeLocked, accepted: version(6, 'a+b') };
+  const earlier = { mayBeLocked, accepted: version(4) };
+  expect([yields({ mayBeLocked }), yields(later), yields(inherited, inherited), yields(earlier, earlier)]).toEqual([
     true,
     true,
     true,
     true,
   ]);
-  expect([yields({}), yields(later, later), yields({ fenceMs, decided: value(5) })]).toEqual([false, false, false]);
-  expect(yields({ fenceMs }, {}, version(5, lockOrigin('a')))).toBe(false);
+  expect([yields({}), yields(later, later), yields({ mayBeLocked, decided: value(5) })]).toEqual([false, false, false]);
+  expect(yields({ mayBeLocked }, {}, version(5, lockOrigin('a')))).toBe(false);
 });
