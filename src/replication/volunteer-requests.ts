@@ -14,6 +14,7 @@ import { whyBehind } from '../gossip/state/node-state.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import type { Store } from '../ports/store.js';
+import { MAX_HOLD_S } from '../wire/conditional-change.js';
 import { latestInRequest } from '../wire/latest-time.js';
 import type { PutMessage } from '../wire/message.js';
 import type { ReplicaReply, ReplicaRequest } from '../wire/requests.js';
@@ -202,9 +203,10 @@ export class VolunteerRequests {
   }
 
   /** A register would keep such a value, or its key, for longer than any client can ask for. */
-  #outlivesLimit({ decided }: VoteStep): boolean {
-    if (decided === undefined) return false;
+  #outlivesLimit({ decided, fenceMs = 0 }: VoteStep): boolean {
     const nowMs = this.#clock.nowMs() + MAX_DRIFT_MS;
+    if (fenceMs > nowMs + Math.min(this.#parts.ttl.copySeconds, MAX_HOLD_S) * 1000) return true;
+    if (decided === undefined) return false;
     return (
       decided.expiresAtMs > nowMs + decided.ttlSeconds * 1000 ||
       Math.max(decided.expiresAtMs, decided.untilMs) > nowMs + this.#parts.ttl.copySeconds * 1000

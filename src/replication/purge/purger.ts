@@ -59,7 +59,7 @@ export class Purger {
   start(): void {
     if (this.#running !== undefined) return;
     this.#running = new AbortController();
-    this.#schedule(PERIOD_MS, this.#running.signal);
+    this.#schedule(this.#untilNextMs, this.#running.signal);
   }
 
   stop(): void {
@@ -88,8 +88,13 @@ export class Purger {
     return turnover - this.#lastOfValues.turnover >= MAX_TURNOVER;
   }
 
+  /** Counted from this node's start, the period could meet the next node's downtime in every turn of a rolling restart. */
+  get #untilNextMs(): number {
+    return PERIOD_MS - (this.#ports.clock.clusterMs() % PERIOD_MS);
+  }
+
   #schedule(ms: number, signal: AbortSignal): void {
-    const run = async (): Promise<void> => this.#schedule((await this.#run(signal)) ? 0 : PERIOD_MS, signal);
+    const run = async (): Promise<void> => this.#schedule((await this.#run(signal)) ? 0 : this.#untilNextMs, signal);
     if (!signal.aborted) this.#timer = this.#ports.clock.setTimer(ms, () => void run());
   }
 
