@@ -287,6 +287,8 @@ test('a lock survives if a new node is added to the seeds during a full stop, an
 test('one of two voters is proof enough, because no list was elected without it', async () => {
   const site = await Voters.of(2);
   expect(await site.claim(1, 'held', HELD_S)).toBe(true);
+  // That claim has raised the TTL limit. Until the new list is saved, the voter knows only that it has accepted one.
+  await site.run(0.1);
   site.crash(1, 2);
   site.bringBack(1);
   site.bringBack(2, 'wiped');

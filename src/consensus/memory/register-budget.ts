@@ -1,5 +1,5 @@
 import { isReservedKey } from '../../basics/reserved-keys.js';
-import { isDeletion } from '../../basics/version.js';
+import { isDeletion, isLasting } from '../../basics/version.js';
 import { type Assertions, assertionsOf } from '../../ports/assertions.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -82,11 +82,16 @@ export class RegisterBudget {
   /** Called when the register's decision or fence has changed. A large value has another budget: see `unsharedBytes`. */
   update(register: Counted): void {
     const { key, decided } = register;
-    const size = decided?.bytes?.byteLength;
+    const size = decided?.bytes?.byteLength ?? (decided && this.#addsDeletion(key, decided) ? 0 : undefined);
     const isCounted = size !== undefined && size <= LARGE_VALUE_BYTES;
     const reservedBytes = isCounted ? Math.max(0, this.#store.growthFor(key, size)) : 0;
     const bytes = bytesOf(key, decided) + (isCounted ? Math.max(0, size - reservedBytes) : 0);
     this.#set(register, this.#accountFor(register), bytes, reservedBytes);
+  }
+
+  /** A lasting deletion takes room even if its key has no value. */
+  #addsDeletion(key: string, { version }: Decided): boolean {
+    return isLasting(version) && this.#store.lastVersion(key) === undefined;
   }
 
   /** Called for a register that has stayed longer than a vote needs. */

@@ -198,8 +198,8 @@ export class RegisterTable {
   moveToStore<T>({ key, version }: Entry, store: () => T): T {
     const result = store();
     const register = this.#registers.get(key);
-    if (register?.decided?.bytes === undefined || compareVersions(register.decided.version, version) !== 0)
-      return result;
+    if (register?.decided === undefined || compareVersions(register.decided.version, version) !== 0) return result;
+    if (register.decided.bytes === undefined && register.reservedBytes === 0) return result;
     if (!this.#isShared(register)) this.budget.uncounted(store);
     if (this.#isShared(register)) this.#dropValue(register);
     return result;
