@@ -129,6 +129,22 @@ describe("a cut-off member's unconfirmed write", () => {
   });
 });
 
+it('a voter that has missed a lock gets its fence from the vote that ends it', async () => {
+  const { world, cluster, clients, cutOff, run } = await start(3, {}, true);
+  await run(() => clients[1].claim('first lock', { ttl: 600 }));
+  await world.run(1000);
+  cutOff(2);
+  const lock = await run(() => clients[0].claim('lock', { ttl: 600 }));
+  lock.stopRenewing();
+  world.kill(cluster.seats[0].node);
+  await world.run(1500);
+  world.network.heal();
+  await run(() => clients[1].delete('lock', { force: true }));
+  await world.run(30_000);
+  const registers = cluster.seats.slice(1, 3).map(({ node }) => node.metrics.value('repram_registers'));
+  expect(registers).toEqual([2, 2]);
+});
+
 describe('a lock whose end one voter has missed', () => {
   const ENDS = {
     release: (_, lock) => lock.release(),

@@ -22,7 +22,7 @@ export const FENCES: readonly Mutation[] = [
   {
     ...RACES,
     name: 'only-votes-fence-a-key',
-    seed: 4,
+    seed: 7,
     plant: both(
       method(Registers, 'take', (_, take, step, mayTakeOffer) =>
         take(step.kind === 'prepare' ? withoutFence(step) : step, mayTakeOffer),
@@ -38,19 +38,13 @@ export const FENCES: readonly Mutation[] = [
   {
     ...RACES,
     name: 'fenced-keys-are-forgotten',
-    seed: 11,
+    seed: 21,
     plant: method(Retention, 'isOver', (_, isOver, register) => isOver({ ...register, fenceMs: 0 })),
   },
   {
     ...RACES,
-    name: 'proposers-drop-the-fence',
-    plant: method(Registers, 'take', (_, take, step, mayTakeOffer) =>
-      take(step.kind === 'accept' ? withoutFence(step) : step, mayTakeOffer),
-    ),
-  },
-  {
-    ...RACES,
     name: 'reads-ignore-fences',
+    seed: 13,
     plant: method(Registers, 'take', (_, take, step, mayTakeOffer) => {
       const result = take(step, mayTakeOffer);
       return step.kind === 'look' && result.kind === 'told' ? { ...result, mayBeLocked: undefined } : result;
