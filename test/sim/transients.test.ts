@@ -74,3 +74,20 @@ it('a transient does not flap between its own enclave, which has no majority, an
   expect([oracle.tree.parentOf(child)?.id, child.core.state.now.isCutOff]).toEqual([home.id, true]);
   expect(oracle.tree.welcomes(child)).toBeLessThanOrEqual(2);
 });
+
+it('a transient gives its values back to the only member of its enclave, while that member waits for "begin"', async () => {
+  const world = new World(3);
+  const cluster = new SimCluster(world);
+  const [, only] = [...cluster.add(1, 'other'), ...cluster.add(1)];
+  await running(cluster, 0);
+  if (!only?.node) throw new Error('no seats');
+  const child = world.startNode({ seeds: [only.address], config: { inbound: 'false' } });
+  await world.run(5000);
+  const write = world.clients.put(child, 'k', 600);
+  await world.run(2000);
+  world.kill(only.node);
+  cluster.start(only);
+  await world.run(30_000);
+  expect(only.node.core.formation.isSettled).toBe(false);
+  expect(world.clients.get(only.node, 'k')?.value).toBe(write.value);
+});

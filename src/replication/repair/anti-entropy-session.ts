@@ -69,6 +69,8 @@ export interface SessionOptions {
   readonly isBulk?: boolean;
   /** While this returns true, no entries are sent, because they may already be queued for the peer as writes. */
   readonly isUploading?: (() => boolean) | undefined;
+  /** True while the peer has no other replica to copy from. It then needs this node's entries, even as it starts. */
+  readonly isOnlyReplica?: (() => boolean) | undefined;
   /** Set if the peer is this node's parent. Tasks only travel down, so this node drops those that it would send. */
   readonly isParent?: boolean | undefined;
   /** Called for each of the peer's entries that this node can't store, usually because it is full. */
@@ -266,7 +268,8 @@ export class AntiEntropySession {
       return true;
     }
     if (answer.branches.length !== BRANCHES * DIGEST_BYTES) return false;
-    this.#selection.isPeerCopying = answer.isCatchingUp === true && this.#options.only === undefined;
+    const { only, isOnlyReplica } = this.#options;
+    this.#selection.isPeerCopying = answer.isCatchingUp === true && only === undefined && !isOnlyReplica?.();
     const differing = differingPositions(inventory.branches(), answer.branches);
     // Start at a random branch, so that repeatedly failing sessions don't always miss the same branches.
     const start = randomInt(this.#rng, differing.length);

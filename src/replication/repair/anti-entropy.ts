@@ -37,6 +37,8 @@ export interface Partner {
   readonly ask: AskReplica;
   /** See `SessionOptions.isUploading`. */
   readonly isUploading?: () => boolean;
+  /** See `SessionOptions.isOnlyReplica`. */
+  readonly isOnlyReplica?: () => boolean;
   /** See `SessionOptions.ignoresPurges`. */
   readonly ignoresPurges?: boolean | undefined;
   /** See `SessionOptions.isParent`. */
@@ -231,12 +233,13 @@ export class AntiEntropy {
     this.#wasDrawn = again === undefined;
     const partner = this.#partners.choose(phase, again);
     if (partner === undefined) return this.compareWithin(this.#periodMs());
-    const { ask, rush, isUploading, isParent, ignoresPurges } = partner;
+    const { ask, rush, isUploading, isOnlyReplica, isParent, ignoresPurges } = partner;
     const isBulk = phase !== 'settled' && this.#local.allowsBulk;
     const options = {
       signal,
       isBulk,
       isUploading,
+      isOnlyReplica,
       isParent,
       ignoresPurges,
       ...(rush && { settlingMs: 0, only: rush.only }),

@@ -35,6 +35,8 @@ export class ParentRepair implements Partners {
   readonly #parts: ChildParts;
   /** From the last digest. */
   parentStorage: ParentStorage = {};
+  /** See `ViewFrame.replicas`. `undefined` until the current parent has sent a view. */
+  replicas: number | undefined;
   readonly #poller: ChangePoller;
   readonly #answerTimeoutMs: number;
   readonly #antiEntropy: AntiEntropy;
@@ -85,6 +87,7 @@ export class ParentRepair implements Partners {
       instance: parent.info.id,
       ask: (question, _bytes, tellWhy) => this.#ask(parent, question, tellWhy),
       isUploading: () => parent.isUploading,
+      isOnlyReplica: () => this.replicas === 1,
       isParent: true,
     };
     this.#reconcile();

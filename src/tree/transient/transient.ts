@@ -96,8 +96,6 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #sweeper: Ticker;
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
-  /** See `ViewFrame.replicas`. `undefined` until the current parent has sent a view. */
-  #replicas: number | undefined;
   #isUsed = false;
   /** The local time since which this node has had no parent with a majority. */
   #cutOffMs: number | undefined;
@@ -276,7 +274,7 @@ export class Transient implements Uplink, AttachmentListener {
     };
     this.#outbox.add(message, entry.expiresAtMs, answer, isDraft);
     // Without members in this node's enclave, or without a connection, no answer will come.
-    if ((this.#replicas ?? this.#acks.replicas) === 0 || this.#attachment.isOffline)
+    if ((this.#repair.replicas ?? this.#acks.replicas) === 0 || this.#attachment.isOffline)
       this.#outbox.ended(message.messageId, 'pending');
     this.#sender.added();
   }
@@ -444,7 +442,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#repair.setParent(undefined);
     this.#acks.detached(info);
     this.#rootList.detached();
-    this.#replicas = undefined;
+    this.#repair.replicas = undefined;
     this.#parts.log.info('detached from the parent', { parent: info.id, cause });
     this.#report();
     this.#emit({ kind: 'detached', parent: info, cause });
@@ -470,7 +468,7 @@ export class Transient implements Uplink, AttachmentListener {
         break;
       case 'view':
         if (isFormer) break;
-        if (parent.info.isOurs) this.#replicas = frame.replicas;
+        if (parent.info.isOurs) this.#repair.replicas = frame.replicas;
         if (this.#isAskable(parent.info)) this.#followTerms(frame);
         this.#remember();
         this.#rootList.retry();
