@@ -64,7 +64,7 @@ describe.runIf(hasNamespaces)('without --address', () => {
   test('a first node without --peers keeps its locks after another machine has joined', async () => {
     const claim = (key: string): Promise<string> => {
       const request = "{ method: 'PUT', body: 'x', headers: { 'if-none-match': '*' } }";
-      const url = `http://localhost:8080/v1/data/${key}?ttl=3600`;
+      const url = `http://localhost:8080/v1/data/${key}?ttl=3600&hold=true`;
       return a.run(process.execPath, '-e', `fetch('${url}', ${request}).then(({ status }) => console.log(status))`);
     };
     a.startNode();

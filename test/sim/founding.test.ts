@@ -201,3 +201,11 @@ test.each([
   expect([nodes[0].peers, isReady(nodes[0]), (await claim()).kind]).toEqual([['old'], true, kind]);
   expect(await site.put(nodes[0], 'k')).toBe(kind === 'written' ? 201 : 202);
 });
+
+test('a node starts no cluster if its only seed admits it, but can then not be reached', async () => {
+  const site = new Site();
+  const seed = site.start('seed', 1, { seeds: [3], config: { address: '10.0.0.9' } });
+  const joiner = site.start('joiner', 2, { seeds: [1] });
+  await site.run(20);
+  expect([seed, joiner].map((node) => node.core.state.now.cluster)).toEqual(['seeking', 'seeking']);
+});

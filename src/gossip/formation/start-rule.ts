@@ -258,9 +258,11 @@ function awaitedMembers({ self, members, book }: StartFacts, remembered: Cluster
 
 function countSeeds(seeds: readonly Seed[], book: Book, members: Members): { here: number; unmet: readonly Seed[] } {
   const others = book.onePerMachine(seeds).filter((seed) => book.stateOf(seed) !== 'itself');
-  const unmet = others.filter((seed) => book.stateOf(seed) !== 'met');
+  const live = members.live().length;
+  // A seed may admit this node, and then not answer at the address that it advertises.
+  const unmet = others.filter((seed) => live === 0 || book.stateOf(seed) !== 'met');
   // Two seeds may be different names for the same machine.
-  return { here: Math.min(others.length - unmet.length, members.live().length), unmet };
+  return { here: Math.min(others.length - unmet.length, live), unmet };
 }
 
 /**

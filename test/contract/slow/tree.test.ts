@@ -390,6 +390,7 @@ describe('--inbound auto', () => {
       address: '127.0.0.77',
       peers: [{ host: '127.0.0.1', port }],
       recoveryIntervalMs: 500,
+      startAlone: true,
     });
     const child = await tree.child('child', [node]);
     const member = await tree.substrate('member', [node]);
