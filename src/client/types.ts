@@ -540,7 +540,7 @@ export interface Queue {
   take(options?: TakeOptions): Promise<Task | undefined>;
   /**
    * Calls `fn` with each task until `signal` aborts or the client is closed. If `fn` returns, the task is done with
-   * that result. If it throws, the task is retried.
+   * that result. If it throws, the task is retried. If the lease is lost, the worker moves on without `fn`.
    */
   work(fn: (task: Task) => unknown, options?: WorkOptions): Promise<void>;
   stats(options?: CallOptions): Promise<QueueStats>;

@@ -51,6 +51,7 @@ test.concurrent.for(
     'test_updates.CacheValues',
     'test_claims.Claims',
     'test_outcomes.Outcomes',
+    'test_lost_leases.Workers',
     'test_waiting.Sockets',
     'test_sleep.Sleep',
     'test_forks.Forks',

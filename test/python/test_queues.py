@@ -133,7 +133,7 @@ class Queues(unittest.TestCase):
             workers.append(repram._io.in_thread(work))
             raise KeyboardInterrupt
 
-        with mock.patch("repram._work.in_thread", start), mock.patch("repram._work.Work._worker") as worker:
+        with mock.patch("repram._worker_threads.in_thread", start), mock.patch("repram._work.Work._worker") as worker:
             self.assertRaises(KeyboardInterrupt, self.jobs.work, print)
             workers[0].result()
         worker.assert_not_called()

@@ -102,7 +102,8 @@ class Queue:
         is retried after `retry_delay`, which by default doubles from a second to a minute. `on_error` gets each error
         and its task, if any. By default, the `repram` logger warns. If `on_error` raises, `work` stops and raises too.
 
-        What `fn` returns is the result, if one is wanted. At a task's time limit, the worker moves on without `fn`.
+        What `fn` returns is the result, if one is wanted. If the lease is lost or the task's time limit passes, the
+        worker moves on without `fn`.
 
         After `stop` is set, or after Ctrl-C, it takes no more tasks and waits for the running ones. It outlasts failed
         nodes, and raises a `ClientError` only if retrying can't help.

@@ -15,7 +15,7 @@ from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._batches import ask_together
 from ._clock import now
 from ._doubt import unknown_if
-from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, may_pass_soon, with_code
+from ._errors import ClaimLost, ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, may_pass_soon, with_code
 from ._failures import refusal
 from ._halt import Halt, Overdue
 from ._io import Asyncio, Limits, in_background, in_thread, run_blocking
@@ -51,19 +51,19 @@ _FIRST_PAUSE, _MAX_PAUSE = 0.1, 10
 _RENEWED = 30
 
 _NO_ROOM = "no_room_for_result"
-OVER_LIMIT = "the attempt passed its time limit"
+_OVER_LIMIT = "the attempt passed its time limit"
 _CANCELLED = "the task was cancelled"
 _ENDED = "the nodes have ended it"
 _GIVEN_BACK = "the client gave the task back"
 _MAY_BE_TAKEN = "a task may or may not have been taken"
-_LOSSES = {"time_limit_passed": OVER_LIMIT, "task_cancelled": _CANCELLED}
+_LOSSES = {"time_limit_passed": _OVER_LIMIT, "task_cancelled": _CANCELLED}
 
 
 def _why_lost(answer: Answer) -> str:
     return _LOSSES.get(answer.code, _ENDED)
 
 
-def code_of_loss(why: str) -> str:
+def _code_of_loss(why: str) -> str:
     return next((code for code, text in _LOSSES.items() if text == why), "lease_lost")
 
 
@@ -265,8 +265,24 @@ class TaskLease(Lease):
     @property
     def held(self) -> bool:
         if now() >= self.limit_at and not self.is_inherited:
-            self._lose(OVER_LIMIT)
+            self._lose(_OVER_LIMIT)
         return super().held
+
+    def loss(self) -> ClaimLost:
+        why = "a forked child doesn't hold it" if self.is_inherited else self.why_lost
+        error = ClaimLost(f"lost the lease on {self.queue.subject_of(self._task_id)}: {why}")
+        return with_code(error, _code_of_loss(why))
+
+    def reason_to_move_on(self) -> Optional[ClaimLost]:
+        """
+        Says why `work` should no longer wait for its function. A function that ends its own attempt learns of the loss
+        from that call. A client that gives its tasks back has no next task.
+        """
+        if now() >= self.limit_at:
+            return with_code(ClaimLost(_OVER_LIMIT), "time_limit_passed")
+        if self._is_ending or self.is_inherited or not self.lost.is_set():
+            return None
+        return None if self.why_lost == _GIVEN_BACK else self.loss()
 
     def renew(self) -> float:
         return min(super().renew(), self.limit_at)
@@ -291,15 +307,15 @@ class TaskLease(Lease):
 
     @property
     def needs_finish(self) -> bool:
-        return not self._is_ending and self.why_lost in ("", _GIVEN_BACK, OVER_LIMIT)
+        return not self._is_ending and self.why_lost in ("", _GIVEN_BACK, _OVER_LIMIT)
 
     def finish(self) -> None:
         """Gives back a task that the program didn't finish. The attempt counts, unless the program is stopping."""
         if not self.needs_finish:
             return
         self._mark_lost(self.why_lost or _GIVEN_BACK)
-        if self.why_lost == OVER_LIMIT:
-            run_blocking(self._fail(Limits(), OVER_LIMIT, self.retry_delay))
+        if self.why_lost == _OVER_LIMIT:
+            run_blocking(self._fail(Limits(), _OVER_LIMIT, self.retry_delay))
         elif self._is_stopping or self._calls.open.stop.is_set():
             with suppress(ClientError):
                 run_blocking(self.queue.settle(self._call("release", Limits(until=now() + _GRACE)), "", self._end))
@@ -406,6 +422,6 @@ class TaskLease(Lease):
             self._ended_by = verb
             return True
         self._mark_lost(why)
-        if why == OVER_LIMIT:
+        if why == _OVER_LIMIT:
             await self._fail(self._calls.open, why, self.retry_delay)
         return False

@@ -8,12 +8,12 @@ from contextlib import suppress
 from typing import Any, Awaitable, Mapping, Optional
 
 from ._arguments import Duration, seconds_of
-from ._errors import ClaimLost, ClientError, with_code
+from ._errors import ClientError
 from ._io import Asyncio, in_thread, run_blocking
 from ._outcomes import Failure, TaskContent, TaskProgress, error_body, error_in, result_body
 from ._process import is_shutdown
 from ._queue_calls import ListedState, QueueCalls
-from ._task_lease import TaskLease, code_of_loss
+from ._task_lease import TaskLease
 
 
 class SetAsideTask(TaskContent):
@@ -58,8 +58,7 @@ class TakenTask(TaskContent):
     def check(self) -> None:
         """Raises `ClaimLost` if the lease was lost."""
         if self._lease.lost.is_set():
-            why = "a forked child doesn't hold it" if self._lease.is_inherited else self._lease.why_lost
-            raise with_code(ClaimLost(f"lost the lease on {self._subject}: {why}"), code_of_loss(why))
+            raise self._lease.loss()
 
     async def _done(self, result: object) -> bool:
         try:

@@ -9,22 +9,22 @@ import os
 import random
 import sys
 import threading
-from concurrent.futures import Future, wait
 from dataclasses import replace
 from math import inf
 from typing import Any, Callable, List, Optional, Set, Type
 
 from ._arguments import Duration, lifetime, seconds_of, whole_number
 from ._clock import now
-from ._errors import BadUsage, ClaimLost, ClientError, Ended, is_block, is_passing, with_code
+from ._errors import BadUsage, ClaimLost, ClientError, Ended, is_block, is_passing
 from ._halt import Event, Halt
-from ._io import Asyncio, in_thread, is_done_within, run_blocking
+from ._io import POLL, TICK, Asyncio, is_done_within, run_blocking
 from ._lines import Line
 from ._process import is_shutdown, running_tasks, worker_id
 from ._queue_calls import QueueCalls
-from ._task_lease import OVER_LIMIT, TaskLease
+from ._task_lease import TaskLease
 from ._tasks import AsyncTask, TakenTask, Task
 from ._waiting import PAUSE, WAIT
+from ._worker_threads import BlockingCall, WorkerThread, join, move_on_if_lost
 
 # Each worker needs a socket, and a thread while it has a task.
 _MAX_CONCURRENCY = 1000
@@ -41,6 +41,14 @@ _NO_GENERATORS = "work cannot run a generator, because nothing iterates over it;
 
 class _CannotRun(BadUsage):
     """Ends `work`, because every other task would fail in the same way."""
+
+
+async def _wait_unless_lost(running: asyncio.Future[Any], lease: Optional[TaskLease]) -> Optional[ClaimLost]:
+    """Returns the loss if it comes first. It polls, because a lease also ends when the clock passes its deadline."""
+    while not await is_done_within(running, inf if lease is None else min(lease.limit_at - now(), TICK)):
+        if lease is not None and (loss := lease.reason_to_move_on()):
+            return loss
+    return None
 
 
 class Work:
@@ -92,26 +100,26 @@ class Work:
 
     def in_threads(self) -> None:
         """The calling thread only waits, so Ctrl-C never interrupts a task."""
-        workers: List[Future[None]] = []
+        workers: List[WorkerThread] = []
         starting = threading.Lock()
 
-        def work() -> None:
+        async def work() -> None:
             # Ctrl-C may come before this thread is listed. Nobody would wait for it then, so it must take no task.
             with starting:
                 are_all_listed = len(workers) == self._concurrency
             if are_all_listed:
-                run_blocking(self._worker(Task))
+                await self._worker(Task)
 
         try:
             with starting:
                 for _ in range(self._concurrency):
-                    workers.append(in_thread(work))
-            self._halt.wait(float("inf"))
+                    workers.append(WorkerThread(work))
+            while not self._halt.wait(POLL):
+                move_on_if_lost(workers)
         finally:
             self._halt.set()
             try:
-                for worker in workers:
-                    worker.exception()
+                join(workers)
             finally:
                 # Tasks are left only after a second Ctrl-C.
                 leases = list(self._leases)
@@ -120,7 +128,7 @@ class Work:
                 for lease in leases:
                     lease.join()
         for worker in workers:
-            worker.result()
+            worker.ended.result()
 
     async def in_tasks(self) -> None:
         # If it is cancelled, `gather` cancels the workers and waits for all of them.
@@ -221,7 +229,7 @@ class Work:
         running_tasks.add(task)
         try:
             try:
-                result = await self._within_limit(task)
+                result = await self._call_until_lost(task)
             except BaseException as error:
                 failure = error
             else:
@@ -256,18 +264,11 @@ class Work:
                 await following.cancel(error)
             raise
 
-    async def _within_limit(self, task: TakenTask) -> object:
-        """Nothing can stop a thread, so a function with a time limit gets a thread that the worker can leave behind."""
-        end = task._lease.limit_at
+    async def _call_until_lost(self, task: TakenTask) -> object:
+        """Stops waiting for the function when the lease is lost or the time limit passes."""
         if self._is_async:
-            return await self._await(self._call(task), end)
-        if end == inf:
-            return await self._call(task)
-        running = in_thread(lambda: run_blocking(self._call(task)))
-        while not wait([running], min(end - now(), PAUSE)).done:
-            if now() >= end:
-                raise with_code(ClaimLost(OVER_LIMIT), "time_limit_passed")
-        return running.result()
+            return await self._await(self._call(task), task._lease)
+        return await BlockingCall(lambda: run_blocking(self._call(task)), task._lease.reason_to_move_on)
 
     async def _call(self, task: TakenTask) -> object:
         """Runs the function to its end. Only a shutdown or a cancellation raises anything but an `Exception`."""
@@ -290,7 +291,7 @@ class Work:
             raise _CannotRun(_NO_GENERATORS)
         return result
 
-    async def _await(self, returned: object, end: float = inf) -> object:
+    async def _await(self, returned: object, lease: Optional[TaskLease] = None) -> object:
         """Uses an asyncio task of its own, to tell a cancelled worker from a function that raises `CancelledError`."""
         if not inspect.isawaitable(returned):
             return returned
@@ -300,14 +301,14 @@ class Work:
             raise _CannotRun(_NEEDS_ASYNCIO)
         running = asyncio.ensure_future(returned)
         try:
-            while not await is_done_within(running, end - now()):
-                if now() >= end:
-                    running.cancel()
-                    raise with_code(ClaimLost(OVER_LIMIT), "time_limit_passed")
+            loss = await _wait_unless_lost(running, lease)
         except asyncio.CancelledError:
             running.cancel()
-            await is_done_within(running, end - now())
+            await _wait_unless_lost(running, lease)
             raise
+        if loss is not None:
+            running.cancel()
+            raise loss
         if running.cancelled():
             raise RuntimeError("the function was cancelled")
         return running.result()

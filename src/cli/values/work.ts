@@ -64,6 +64,8 @@ class CommandWorker {
   readonly #children = new Set<ChildProcess>();
   readonly #attempts = new Map<AbortController, Promise<unknown>>();
   readonly #overdue = new Set<Promise<unknown>>();
+  /** The attempts that have lost their lease. */
+  readonly #lost = new WeakMap<Task, Promise<unknown>>();
   /** Set by halting. */
   #exitCode: number | undefined;
   #lastLease: number | undefined;
@@ -89,7 +91,7 @@ class CommandWorker {
         onError: (error, task) => this.#report(error, task),
       });
     } finally {
-      // The client doesn't wait for an attempt that has passed its time limit.
+      // No command may outlive the worker.
       await Promise.allSettled(this.#attempts.values());
       stopForwarding();
     }
@@ -121,6 +123,7 @@ class CommandWorker {
       this.#overdue.delete(attempt);
     });
     const onLost = (): void => {
+      this.#lost.set(task, attempt);
       if (isOverdue(task)) this.#overdue.add(attempt);
       stop.abort(task.signal.reason);
     };
@@ -209,7 +212,9 @@ class CommandWorker {
     void sayLifetime(this.#io, this.#flags.lease, lease);
   }
 
-  #report(error: unknown, task: Task | undefined): void {
+  /** The slot takes no task until this resolves. So a command that is being stopped counts toward `concurrency`. */
+  async #report(error: unknown, task: Task | undefined): Promise<void> {
+    if (task) await Promise.allSettled([this.#lost.get(task)]);
     const what = task
       ? `task ${quoted(task.id)} failed in attempt ${task.attempts} of ${task.maxAttempts}`
       : 'cannot take a task, still trying';

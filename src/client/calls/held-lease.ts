@@ -38,6 +38,8 @@ export interface Leased {
   release(version: string, signal: AbortSignal): Promise<boolean>;
   /** Asks a quorum for the current version. Returns `undefined` if the lease is no longer ours. */
   ownVersion(signal: AbortSignal): Promise<string | undefined>;
+  /** Called after the signal has aborted. Unlike a listener, it doesn't need the costly signal to exist. */
+  onLost?(): void;
 }
 
 /** Renews a lease until it is released or lost, or its client closes. */
@@ -159,6 +161,7 @@ export class HeldLease implements Claim {
     this.stopRenewing();
     this.#loss ??= withCode(new ClaimLost(`lost ${this.#leased.texts.subject}: ${why}`), code);
     this.#lost?.abort(this.#loss);
+    this.#leased.onLost?.();
   }
 
   /** For a holder that ends the lease with a request of its own. */

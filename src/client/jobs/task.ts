@@ -39,7 +39,7 @@ export class HeldTask implements Task {
   #cancelLimit: (() => void) | undefined;
   /** The report that the attempt has passed its time limit. Never rejects. */
   #overrun: Promise<unknown> | undefined;
-  #atLimit: { readonly delay: Duration; notify(): void } | undefined;
+  #worker: { readonly delay: Duration; moveOn(): void } | undefined;
 
   /** @param leaseSeconds what renewals ask for */
   constructor(context: QueueContext, queue: string, taken: Taken, leaseSeconds: number | undefined) {
@@ -76,11 +76,14 @@ export class HeldTask implements Task {
     return this.#isEnded;
   }
 
-  /** For `work`: sets the retry delay after the time limit. Rejects once the node has been told of that limit. */
-  failAtLimit(delay: Duration): Promise<never> {
-    return new Promise((_, reject) => {
-      this.#atLimit = { delay, notify: () => reject(this.signal.reason) };
-    });
+  /**
+   * For `work`: calls `moveOn` when the lease is lost, or once the node has been told of the time limit.
+   *
+   * @param delay the retry delay after the time limit
+   */
+  watchLoss(delay: Duration, moveOn: (reason: unknown) => void): void {
+    this.#worker = { delay, moveOn: () => moveOn(this.signal.reason) };
+    if (this.#held.isLost) this.#onLost();
   }
 
   async done(result?: unknown, options?: CallOptions): Promise<boolean> {
@@ -175,11 +178,17 @@ export class HeldTask implements Task {
   #lose(loss: Exclude<Loss, 'lost'>): void {
     if (loss === 'cancelled') return this.#held.abort('the task was cancelled', 'task_cancelled');
     if (this.#overrun !== undefined) return;
-    const delay = delayText('delay', this.#atLimit?.delay);
+    const delay = delayText('delay', this.#worker?.delay);
     // If the report fails, the lease runs out a second later.
     const report = this.#held.isLost ? undefined : this.#send({ as: 'RETRY', delay });
-    this.#overrun = Promise.allSettled([report]).then(() => this.#atLimit?.notify());
+    this.#overrun = Promise.allSettled([report]).then(() => this.#worker?.moveOn());
     this.#held.abort(`the attempt passed its time limit of ${this.timeLimit} s`, 'time_limit_passed');
+  }
+
+  /** A function that ends its own attempt learns of the loss from that call. A closed client has no next task. */
+  #onLost(): void {
+    if (this.#isEnded || this.#context.leases.isClosed) return;
+    if (this.#overrun === undefined) this.#worker?.moveOn();
   }
 
   /** The lease id never changes, so a task needs no versions. */
@@ -202,6 +211,7 @@ export class HeldTask implements Task {
       },
       release: async (_, signal) => (await ask('RELEASE', {}, signal)).status === 200,
       ownVersion: async () => (isOurs ? '' : undefined),
+      onLost: () => this.#onLost(),
     };
   }
 }

@@ -153,7 +153,7 @@ export class Work {
     try {
       // Throws if the task can't be decrypted. Anyone could have added such a task, so the function never sees it.
       task.bytes();
-      result = await (task.timeLimit === undefined ? this.#fn.call(undefined, task) : this.#callWithLimit(task, delay));
+      result = await this.#callUntilLost(task, delay);
     } catch (error) {
       // Stopping the worker is not the task's failure.
       if (!task.isEnded && isCausedBy(error, this.#stop.signal)) return void (await task.release());
@@ -184,10 +184,14 @@ export class Work {
     return undefined;
   }
 
-  /** Stops waiting for the function at the limit. A function that hangs may leave nothing to keep the process alive. */
-  #callWithLimit(task: HeldTask, delay: Duration): Promise<unknown> {
-    const call = async (): Promise<unknown> => this.#fn.call(undefined, task);
-    return Promise.race([task.failAtLimit(delay), call()]).finally(keepAlive());
+  /** Stops waiting for the function when the lease is lost or the time limit passes. */
+  #callUntilLost(task: HeldTask, delay: Duration): Promise<unknown> {
+    const running = new Promise((resolve, reject) => {
+      task.watchLoss(delay, reject);
+      Promise.resolve(this.#fn.call(undefined, task)).then(resolve, reject);
+    });
+    // A function that hangs may leave nothing to keep the process alive until the limit.
+    return task.timeLimit === undefined ? running : running.finally(keepAlive());
   }
 }
 

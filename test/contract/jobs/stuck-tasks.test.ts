@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type ConnectOptions, connect, createSecret } from '../../../src/client/node.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { callTool } from '../../support/call-tool.js';
@@ -62,6 +62,16 @@ test('a requeue ends only the attempt that it names, and gives it back', async (
   expect([second.attempts, second.fence > first.fence]).toEqual([1, true]);
   expect(await queue.requeue('a', { attemptId })).toBe(false);
   expect([await first.done(), await second.done()]).toEqual([false, true]);
+});
+
+test('a requeue frees a worker whose function hangs', async () => {
+  const queue = queueOf();
+  await queue.addMany(['a', 'b'].map((id) => ({ id, value: 'x', resultTtl: 60 })));
+  const onError = vi.fn();
+  const run = vi.fn().mockImplementationOnce(({ id }) => queue.requeue(id).then(() => new Promise(() => {})));
+  void queue.work(run, { lease: 3, onError });
+  expect([(await queue.wait('a')).state, (await queue.wait('b')).state]).toEqual(['done', 'done']);
+  expect(onError.mock.calls[0]).toMatchObject([{ name: 'ClaimLost', code: 'lease_lost' }, { id: 'a' }]);
 });
 
 test.each([

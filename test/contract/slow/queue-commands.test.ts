@@ -1,4 +1,7 @@
 import type { ChildProcess } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { RunningNode } from '../../../src/node/node.js';
 import { isTreeLeft } from '../../../src/runtime/process-tree.js';
@@ -97,6 +100,17 @@ test('cancel stops a command and its children', async () => {
   for (const code of [0, 1]) expect((await queue('cancel', 'cancel', 't')).code).toBe(code);
   expect(await queue('wait', 'cancel', 't')).toMatchObject({ code: 3, stderr: expect.stringContaining('cancelled') });
   await expect.poll(() => isRunning(pid)).toBe(false);
+});
+
+test('after a requeue, the next command starts only when the old one has exited', async () => {
+  await add('requeue');
+  const folder = await mkdtemp(join(tmpdir(), 'repram-work-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const first = `trap 'sleep 0.5; echo exited >log; exit' TERM; echo running >log; ${WITH_CHILD}`;
+  const script = `cd '${folder}'; if [ -e log ]; then cat log; else ${first}; fi`;
+  await work('requeue', script, ['--lease', '3s', '--exact-ttl']).printedPid();
+  expect((await queue('requeue', 'requeue', 't')).code).toBe(0);
+  expect(await queue('wait', 'requeue', 't')).toMatchObject({ code: 0, stdout: 'exited\n' });
 });
 
 test('lists and clears queues, and explains a missing outcome', async () => {

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { ClaimLost, connect } from '../../../src/client/index.js';
+import { ClaimLost, connect, type Repram, type Task } from '../../../src/client/index.js';
 import { answerCallsWith, answerWith, asked, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
@@ -158,6 +158,58 @@ test.each([
   expect(stop.signal.reason.message).toContain(reason);
   expect(calls('/retry')).toHaveLength(retries);
   expect(calls('/take')[0]?.path).toMatch(/lease_id=\w{16}--/);
+});
+
+const NEVER = new Promise(() => {});
+
+test.each([
+  ['the nodes end its lease', () => refusal(409, 'lease_lost'), 'lease_lost'],
+  ['its task is cancelled', () => refusal(409, 'task_cancelled'), 'task_cancelled'],
+  ['its lease runs out', unreached, 'lease_lost'],
+])('work leaves a function that hangs if %s', async (_, renewal, code) => {
+  answerCallsWith(({ path }) => (path.includes('/renew') ? renewal() : Response.json({ ...taken(0), done: true })));
+  const stop = new AbortController();
+  const onError = vi.fn();
+  const run = vi.fn().mockReturnValueOnce(NEVER);
+  run.mockImplementation(() => stop.abort());
+  await Promise.all([queue().work(run, { signal: stop.signal, onError }), vi.advanceTimersByTimeAsync(3100)]);
+  const [first] = run.mock.calls[0];
+  expect(onError.mock.calls).toEqual([[first.signal.reason, first]]);
+  expect(first.signal.reason).toMatchObject({ name: 'ClaimLost', code });
+  expect([run.mock.calls.length, calls('/done').length, calls('/retry').length]).toEqual([2, 1, 0]);
+});
+
+test('a stopping worker leaves a function that has lost its lease, and ignores its later error', async () => {
+  answerCallsWith(({ path }) => (path.includes('/take') ? Response.json(taken(0)) : refusal(409, 'lease_lost')));
+  const stop = new AbortController();
+  const onError = vi.fn();
+  const run = async (): Promise<never> => {
+    stop.abort();
+    await after(5000, {});
+    throw new Error('late');
+  };
+  await Promise.all([queue().work(run, { signal: stop.signal, onError }), vi.advanceTimersByTimeAsync(1100)]);
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(onError.mock.calls.map(([error]) => error.name)).toEqual(['ClaimLost']);
+});
+
+test.each([
+  ['its own done finds the task cancelled', (task: Task) => task.done()],
+  ['the client closes', (_: Task, client: Repram) => client.close()],
+])('work still waits for its function if %s', async (_, lose) => {
+  answerCallsWith(({ path }) => (path.includes('/take') ? Response.json(taken(0)) : refusal(409, 'task_cancelled')));
+  const client = connect('http://a');
+  const stop = new AbortController();
+  const events: string[] = [];
+  const run = async (task: Task): Promise<void> => {
+    stop.abort();
+    await lose(task, client);
+    await after(5000, {});
+    events.push(`returned after ${task.signal.reason.name}`);
+  };
+  const working = client.queue('jobs').work(run, { signal: stop.signal, onError() {} });
+  await Promise.all([working.then(() => events.push('ended')), vi.advanceTimersByTimeAsync(6000)]);
+  expect(events).toEqual(['returned after ClaimLost', 'ended']);
 });
 
 test.each([
