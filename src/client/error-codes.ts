@@ -41,6 +41,8 @@ const TABLE = {
   lease_lost: { status: 409, happened: 'no', repeat: 'no' },
   /** The task was cancelled. */
   task_cancelled: { status: 409, happened: 'no', repeat: 'no' },
+  /** A requeue has ended this lease, so no earlier attempt of the call worked. Clients report it as `lease_lost`. */
+  task_requeued: { status: 409, happened: 'no', repeat: 'no' },
   /** The attempt at the task has passed its time limit. */
   time_limit_passed: { status: 409, happened: 'no', repeat: 'no' },
   /** No task with this id is set aside. */

@@ -79,6 +79,7 @@ test.concurrent.for(
     'test_members.Learning',
     'test_members.Strays',
     'test_doubt.Refusals',
+    'test_doubt.EndedLeases',
     'test_repeats.Serials',
     'test_repeats.Policy',
     'test_repeats.OldAdds',

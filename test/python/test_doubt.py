@@ -8,7 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
-from repram import ERROR_CODES, ClientError, TasksNotAdded, connect, connect_async
+from repram import ERROR_CODES, ClaimLost, ClientError, TasksNotAdded, connect, connect_async
 from support import patience, served, stand_in
 
 # One code for each way in which the client goes on after a refusal.
@@ -129,3 +129,86 @@ class Refusals(unittest.TestCase):
         with patience():
             error = error_of("put", refusal("deadline_passed"), "key_is_lock")
         self.assertEqual((error.code, error.__cause__.code), ("unconfirmed", "key_is_lock"))
+
+
+def outcome_of(call):
+    """Returns the call's result, or the code of its error."""
+    try:
+        return call()
+    except ClientError as error:
+        return error.code
+
+
+class EndedLeases(unittest.TestCase):
+    def setUp(self):
+        # Takes get a task. Other calls get these answers in turn, and the last one repeats.
+        self.answers = []
+        stack = ExitStack()
+        self.addCleanup(stack.close)
+        stack.enter_context(patience())
+        self.url = stack.enter_context(served(stand_in(self.respond)))
+        self.jobs = stack.enter_context(connect(self.url)).queue("q")
+
+    def respond(self, _method, path):
+        if "/take" in path:
+            return 200, {}, json.dumps({"task": TASK})
+        return self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
+
+    def test_a_repeat_has_worked_only_if_no_other_cause_is_named(self):
+        cases = {"lease_lost": True, "task_requeued": False, "task_cancelled": False, "later": "outcome_unknown"}
+        for code, expected in cases.items():
+            for verb in ("done", "retry", "postpone", "set_aside"):
+                with self.subTest(verb, code=code):
+                    self.answers = [UNKNOWN, (409, {"X-REPRAM-Error": code}, "no")]
+                    self.assertEqual(outcome_of(getattr(self.jobs.take(), verb)), expected)
+
+    def test_a_requeued_task_has_lost_its_lease(self):
+        self.answers = [UNKNOWN, refusal("task_requeued")]
+        with self.assertRaises(ClaimLost) as caught, self.jobs.take():
+            pass
+        self.assertEqual(caught.exception.code, "lease_lost")
+
+    def test_a_list_of_dones_reports_a_requeued_task(self):
+        async def finish():
+            async with connect_async(self.url) as client:
+                tasks = [await client.queue("q").take() for _ in range(3)]
+                return await asyncio.gather(*(task.done() for task in tasks))
+
+        def respond(method, path):
+            if "/done-many" in path:
+                lists.append(path)
+                return 200, {}, json.dumps({"results": [{"status": 409, "code": "task_requeued"}, {"status": 504}]})
+            return self.respond(method, path)
+
+        # The first call goes alone.
+        lists, self.answers = [], [refusal("task_requeued")]
+        with served(stand_in(respond)) as self.url:
+            self.assertEqual((asyncio.run(finish()), len(lists)), ([False] * 3, 1))
+
+    def test_an_earlier_call_counts_only_if_it_may_have_worked(self):
+        in_doubt, refused, lost = [UNKNOWN, refusal("forbidden")], [refusal("forbidden")], [refusal("lease_lost")]
+        for verb, first, second, expected in [
+            ("done", refused, lost, False),
+            ("done", in_doubt, lost, True),
+            ("retry", refused, [UNKNOWN, *lost], True),
+            ("retry", in_doubt, lost, False),
+            ("retry", in_doubt, [UNKNOWN, *lost], "outcome_unknown"),
+        ]:
+            with self.subTest(verb, first=first, second=second):
+                task, self.answers = self.jobs.take(), list(first)
+                self.assertRaises(ClientError, getattr(task, verb))
+                self.answers = list(second)
+                self.assertEqual(outcome_of(task.done), expected)
+
+    def test_a_repeated_requeue_reports_what_has_ended_the_attempt(self):
+        for response, first, repeated in [
+            ({"requeued": True, "was_requeued": True}, True, True),
+            ({"requeued": False, "was_requeued": True}, False, True),
+            ({"requeued": False, "was_requeued": False}, False, False),
+            ({"requeued": True}, True, True),
+            ({"requeued": False}, False, "outcome_unknown"),
+        ]:
+            for before, expected in [([], first), ([UNKNOWN], repeated)]:
+                with self.subTest(response, before=before):
+                    self.answers = [*before, (200, {}, json.dumps(response))]
+                    self.assertEqual(outcome_of(lambda: self.jobs.requeue("t", attempt_id="a")), expected)

@@ -12,6 +12,7 @@ from support import patience, served, stand_in
 # The answer to the renewals of the first task, and the code that the program then sees.
 LOSSES = {
     "ended": (409, "lease_lost", "lease_lost"),
+    "requeued": (409, "task_requeued", "lease_lost"),
     "cancelled": (409, "task_cancelled", "task_cancelled"),
     "run out": (503, "unavailable", "lease_lost"),
 }

@@ -32,6 +32,7 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "conflict": ErrorRule(409, happened="no", repeat="no"),
     "lease_lost": ErrorRule(409, happened="no", repeat="no"),
     "task_cancelled": ErrorRule(409, happened="no", repeat="no"),
+    "task_requeued": ErrorRule(409, happened="no", repeat="no"),
     "time_limit_passed": ErrorRule(409, happened="no", repeat="no"),
     "not_set_aside": ErrorRule(409, happened="no", repeat="no"),
     "limit_reached": ErrorRule(409, happened="no", repeat="no"),

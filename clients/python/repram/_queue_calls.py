@@ -198,10 +198,13 @@ class QueueCalls:
             return False
         call = self.post("requeue", self.calls.open, id=id, attempt_id=attempt_id)
         doubt = f"{self.subject_of(id)} may or may not have been requeued"
-        is_requeued = bool(json.loads((await self.settle(call, doubt)).body)["requeued"])
-        if call.is_in_doubt and not is_requeued:
+        response = json.loads((await self.settle(call, doubt)).body)
+        if response["requeued"] or not call.is_in_doubt:
+            return bool(response["requeued"])
+        # Nodes of 0.10.0 don't say what has ended the attempt.
+        if "was_requeued" not in response:
             raise OutcomeUnknown(f"{doubt}: a response was lost, and that attempt is not running now")
-        return is_requeued
+        return bool(response["was_requeued"])
 
     async def restore(self, id: str, ttl: Optional[Duration]) -> bool:
         utf8("id", id)

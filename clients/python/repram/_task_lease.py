@@ -9,13 +9,23 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from math import inf
-from typing import Any, Callable, Mapping, Optional, Tuple, TypeVar
+from typing import Any, Callable, Mapping, Optional, Set, Tuple, TypeVar
 
 from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._batches import ask_together
 from ._clock import now
 from ._doubt import unknown_if
-from ._errors import ClaimLost, ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, may_pass_soon, with_code
+from ._errors import (
+    ClaimLost,
+    ClientError,
+    Ended,
+    NotReachable,
+    OutcomeUnknown,
+    is_block,
+    is_passing,
+    may_pass_soon,
+    with_code,
+)
 from ._failures import refusal
 from ._halt import Halt, Overdue
 from ._io import Asyncio, Limits, in_background, in_thread, run_blocking
@@ -57,6 +67,9 @@ _ENDED = "the nodes have ended it"
 _GIVEN_BACK = "the client gave the task back"
 _MAY_BE_TAKEN = "a task may or may not have been taken"
 _LOSSES = {"time_limit_passed": _OVER_LIMIT, "task_cancelled": _CANCELLED}
+
+# These codes say what has ended a lease. An earlier attempt of the call can't have ended it then.
+_CAUSES = {*_LOSSES, "task_requeued"}
 
 
 def _why_lost(answer: Answer) -> str:
@@ -106,9 +119,9 @@ class TaskLease(Lease):
         self._task_id = ""
         # The node that last got the take.
         self._url = ""
-        # The call that has ended the lease, and the call that may have.
+        # The call that has ended the lease, and the calls that may have.
         self._ended_by = ""
-        self._maybe_ended_by = ""
+        self._maybe_ended_by: Set[str] = set()
 
     async def take(
         self, make: Callable[[TaskLease, Any], _T], wait: Optional[Duration], limits: Limits
@@ -381,6 +394,18 @@ class TaskLease(Lease):
         with unknown_if(lambda: is_in_doubt, doubt):
             raise full
 
+    async def _send_ending(self, verb: str, call: Call, doubt: str) -> Tuple[Call, Answer]:
+        """Returns the last call that it has sent, and its answer."""
+        ending, answer, first = {"id": self._task_id, "lease_id": self._lease_id}, None, None
+        if verb == "done" and self.next:
+            answer = await self.next._start_with(call, ending)
+        elif verb == "done":
+            first = partial(ask_together, self.queue, verb, ending)
+        answer = answer or await self._settle(call, doubt, self._end, first)
+        if answer.code == _NO_ROOM:
+            return await self._wait_for_room(call, refusal(call.sent_to, answer), doubt)
+        return call, answer
+
     async def end(self, verb: str, body: bytes = b"", delay: Optional[float] = None) -> bool:
         """
         Sends `done`, `retry`, `postpone` or `set_aside`. The renewals stop first, so the task returns if this fails.
@@ -398,29 +423,32 @@ class TaskLease(Lease):
         if is_lost or self._ended_by:
             return self._ended_by == verb
         call = self._last_call(verb, self._report_limits(), body, delay)
-        call.is_in_doubt, self._maybe_ended_by = self._maybe_ended_by == verb, verb
+        call.is_in_doubt = verb in self._maybe_ended_by
+        self._maybe_ended_by.add(verb)
         doubt = f"{verb}() may or may not have worked on {self.queue.subject_of(self._task_id)}"
-        ending, answer, first = {"id": self._task_id, "lease_id": self._lease_id}, None, None
-        if verb == "done" and self.next:
-            answer = await self.next._start_with(call, ending)
-        elif verb == "done":
-            first = partial(ask_together, self.queue, verb, ending)
-        answer = answer or await self._settle(call, doubt, self._end, first)
-        if answer.code == _NO_ROOM:
-            call, answer = await self._wait_for_room(call, refusal(call.sent_to, answer), doubt)
+        try:
+            call, answer = await self._send_ending(verb, call, doubt)
+        except ClientError as error:
+            if not (call.is_in_doubt or isinstance(error, (OutcomeUnknown, Ended))):
+                self._maybe_ended_by.discard(verb)
+            raise
         if answer.status == 200:
             self._ended_by = "expiry" if json.loads(answer.body).get("state") == "expired" else verb
             return self._ended_by == verb
         if answer.status != 409:
             self._ended_by = "set_aside"
             raise refusal(call.sent_to, answer)
-        why = _why_lost(answer)
-        if call.is_in_doubt and why == _ENDED:
+        if call.is_in_doubt and answer.code not in _CAUSES:
             if now() >= self._end:
                 raise OutcomeUnknown(f"{doubt}: a response was lost, and the lease has run out since")
-            # While the lease lasts, only our own earlier attempt can have ended it.
+            # An unknown code may name another cause.
+            if answer.code != "lease_lost" or self._maybe_ended_by != {verb}:
+                raise OutcomeUnknown(f"{doubt}: a response was lost, and something else may have ended the lease")
+            # Only an earlier attempt of this call can have ended the lease.
             self._ended_by = verb
             return True
+        self._maybe_ended_by.discard(verb)
+        why = _why_lost(answer)
         self._mark_lost(why)
         if why == _OVER_LIMIT:
             await self._fail(self._calls.open, why, self.retry_delay)

@@ -138,7 +138,13 @@ export const JOB_SCHEMAS = {
     restored: z.literal(true),
     ttl: whole.describe('The task has at least this many seconds left.'),
   }),
-  QueueRequeued: object({ requeued: z.boolean().describe('False if that attempt is no longer running.') }),
+  QueueRequeued: object({
+    requeued: z.boolean().describe('False if that attempt is no longer running.'),
+    was_requeued: z
+      .boolean()
+      .optional()
+      .describe('True if this requeue or an earlier one has ended that attempt. Nodes of 0.10.0 omit it.'),
+  }),
   QueueTasks: object({ tasks: z.array(listedTask), next_cursor: z.string().optional() }),
   QueueTask: object({ task: taskStatus.nullable().describe("`null` if there is none, or its outcome isn't kept.") }),
   QueueCancelled: object({ cancelled: z.boolean().describe('False if the queue has no task with this id.') }),

@@ -18,7 +18,10 @@ import {
 } from './elements.js';
 import type { Json } from './json.js';
 
-const LOST = text('The lease has ended, the time limit has passed or the task was cancelled. Nothing was changed.');
+const LOST = text(
+  'The task was requeued (`task_requeued`) or cancelled (`task_cancelled`), its time limit has passed ' +
+    '(`time_limit_passed`), or the lease has ended otherwise (`lease_lost`). Nothing was changed.',
+);
 const BYTES = { content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } } };
 const LONG_LIST = text(`The body has more than ${LIST_LIMITS}. Nothing was changed.`);
 

@@ -50,8 +50,13 @@ function lossIn({ code }: ClientAnswer): Loss {
   return code === 'time_limit_passed' ? 'time_limit' : 'lost';
 }
 
+/** Whether the node says what has ended the lease. An earlier attempt of the call can't have ended it then. */
+function namesCause({ code }: ClientAnswer): boolean {
+  return code === 'task_cancelled' || code === 'task_requeued' || code === 'time_limit_passed';
+}
+
 export function finishIn({ as }: Pick<Ending, 'as'>, answer: ClientAnswer): Finish {
-  if (answer.status !== 200) return answer.doubt !== undefined && lossIn(answer) === 'lost' ? 'unsure' : lossIn(answer);
+  if (answer.status !== 200) return answer.doubt === undefined || namesCause(answer) ? lossIn(answer) : 'unsure';
   if (as === 'DONE') return 'done';
   const json = jsonIn<{ readonly set_aside: boolean; readonly state?: string }>(answer, 'set_aside');
   if (json.state === 'expired') return 'expired';

@@ -204,9 +204,11 @@ export class TaskQueue implements Queue {
     if (attemptId === undefined) return false;
     const query = queryOf({ id: taskId(id), attempt_id: attemptId });
     const answer = await this.#change(queueRequest('REQUEUE', this.name, query, options.signal));
-    const { requeued } = jsonIn<{ readonly requeued: boolean }>(answer, 'requeued');
-    if (!requeued && answer.doubt !== undefined) throw answer.doubt;
-    return requeued;
+    const json = jsonIn<{ readonly requeued: boolean; readonly was_requeued?: boolean }>(answer, 'requeued');
+    if (json.requeued || answer.doubt === undefined) return json.requeued;
+    // Nodes of 0.10.0 don't say what has ended the attempt.
+    if (json.was_requeued === undefined) throw answer.doubt;
+    return json.was_requeued;
   }
 
   async restore(id: string, options: RestoreOptions = {}): Promise<boolean> {

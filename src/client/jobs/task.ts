@@ -2,7 +2,7 @@ import { checkOptions, delayText } from '../arguments.js';
 import { HeldLease, type Leased } from '../calls/held-lease.js';
 import { clientClosed } from '../closing.js';
 import type { ClientAnswer } from '../entry.js';
-import { BadUsage, lacksRoomForResult, TooLarge, wasSetAside } from '../errors.js';
+import { BadUsage, lacksRoomForResult, OutcomeUnknown, TooLarge, wasSetAside } from '../errors.js';
 import { queryOf } from '../query.js';
 import { laterOn } from '../time.js';
 import type { CallOptions, Duration, PostponeOptions, RetryOptions, Task } from '../types.js';
@@ -36,6 +36,8 @@ export class HeldTask implements Task {
   readonly #held: HeldLease;
   #isEnded = false;
   #hasReported = false;
+  /** The calls that have thrown, although they may have ended the lease. */
+  readonly #failedEndings: OwnEnding[] = [];
   #cancelLimit: (() => void) | undefined;
   /** The report that the attempt has passed its time limit. Never rejects. */
   #overrun: Promise<unknown> | undefined;
@@ -134,6 +136,7 @@ export class HeldTask implements Task {
       const isUnsavable = (error instanceof TooLarge && error.isFromNode) || error instanceof BadUsage;
       // A result that can't be saved has set the task aside.
       this.#isEnded = isUnsavable || wasSetAside(error);
+      if (error instanceof OutcomeUnknown || ending.signal?.aborted) this.#failedEndings.push(ending);
       throw error;
     }
   }
@@ -145,12 +148,17 @@ export class HeldTask implements Task {
       return this.#waitForRoom(ending);
     });
     const finish = finishIn(ending, answer);
-    // Before the lease runs out, only our own earlier attempt can have ended it.
-    if (finish === 'unsure' && this.#held.hasRunOut) throw answer.doubt;
+    if (finish === 'unsure' && !this.#wasEndedBy(ending, answer)) throw answer.doubt;
     if (finish !== 'cancelled' && finish !== 'time_limit') return finish !== 'lost' && finish !== 'expired';
     this.#lose(finish);
     await this.#overrun;
     return false;
+  }
+
+  /** Whether only an earlier attempt of this ending can have ended the lease. An unknown code may name another cause. */
+  #wasEndedBy(ending: OwnEnding, { code }: ClientAnswer): boolean {
+    if (code !== 'lease_lost' || this.#held.hasRunOut) return false;
+    return this.#failedEndings.every((failed) => hasSameEffect(failed, ending));
   }
 
   /** Each refusal renews the lease. The next task goes back meanwhile, because its lease would run out. */
@@ -214,6 +222,10 @@ export class HeldTask implements Task {
       onLost: () => this.#onLost(),
     };
   }
+}
+
+function hasSameEffect(one: OwnEnding, other: OwnEnding): boolean {
+  return one.as === other.as && one.setAside === other.setAside && one.result === other.result;
 }
 
 /** Tells `done({ signal })` from a result, which may have a field with that name too. */

@@ -164,6 +164,7 @@ const NEVER = new Promise(() => {});
 
 test.each([
   ['the nodes end its lease', () => refusal(409, 'lease_lost'), 'lease_lost'],
+  ['its task is requeued', () => refusal(409, 'task_requeued'), 'lease_lost'],
   ['its task is cancelled', () => refusal(409, 'task_cancelled'), 'task_cancelled'],
   ['its lease runs out', unreached, 'lease_lost'],
 ])('work leaves a function that hangs if %s', async (_, renewal, code) => {
