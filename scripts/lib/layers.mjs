@@ -66,7 +66,7 @@ export const FLOORS = {
   'src/consensus': ['memory', 'learning', 'deciding', 'list'],
   'src/cluster': ['calls'],
   'src/tree': ['messages', 'substrate', 'transient'],
-  'src/jobs': ['counters', 'queues', 'forwarding', 'waiting'],
+  'src/jobs': ['counters', 'tasks', 'log', 'older', 'queues', 'forwarding', 'waiting'],
   'src/operations': ['healing', 'migration'],
   'src/client': ['connection', 'calls', 'jobs', 'mirror'],
   'src/network': ['envelope', 'tls', 'http', 'transport', 'requests'],

@@ -138,8 +138,9 @@ export type RequestBody = string | Uint8Array<ArrayBuffer>;
 
 /** Strings and bytes are sent unchanged. Everything else is encoded as JSON. */
 export async function bodyOf(value: unknown): Promise<RequestBody> {
-  const bytes = isBlob(value) ? new Uint8Array(await readBlob(value)) : bytesOf(value);
-  const body = bytes ?? (typeof value === 'string' ? wellFormed('value', value) : jsonOf(value));
+  let body: RequestBody;
+  if (typeof value === 'string') body = wellFormed('value', value);
+  else body = isBlob(value) ? new Uint8Array(await readBlob(value)) : (bytesOf(value) ?? jsonOf(value));
   const size = sizeOf(body, MAX_VALUE_BYTES);
   if (size <= MAX_VALUE_BYTES) return body;
   throw new TooLarge(`value must be at most ${MAX_VALUE_BYTES} bytes; got ${size}`, 413);
@@ -178,13 +179,15 @@ interface FileReaderLike {
   readAsArrayBuffer(blob: Blob): void;
 }
 
+const NOT_ASCII = /[\u0080-\uffff]/;
+
 /**
  * Returns the size in bytes. Skips encoding if a string is certainly within the limit, so the result can be an
  * underestimate.
  */
 export function sizeOf(body: RequestBody, limit: number): number {
   if (typeof body !== 'string' || 3 * body.length <= limit) return body.length;
-  return new TextEncoder().encode(body).length;
+  return NOT_ASCII.test(body) ? new TextEncoder().encode(body).length : body.length;
 }
 
 /** @param form describes the allowed values in the error message */

@@ -71,9 +71,10 @@ export const platformRng: Rng = { next: () => Math.random() };
 const { setInterval: setRealInterval, clearInterval: clearRealInterval } = globalThis;
 
 /** Calls `task` every `ms` of real time. Returns a function that stops it. */
-export function every(ms: number, task: () => void): () => void {
+export function every(ms: number, task: () => void, keepsAlive = true): () => void {
   const start = (): (() => void) => {
     const timer = setRealInterval(tick, ms);
+    if (!keepsAlive) unref(timer);
     return () => clearRealInterval(timer);
   };
   const tick = (): void => {

@@ -103,9 +103,10 @@ export class Cluster {
 
   // Consensus
   readonly listChanger: ListChanger;
-  /** Lets a coordinator change counters and tasks. */
+  /** Lets a coordinator change counters and queues. */
   readonly conditional: Pick<ConditionalWriter, 'update' | 'finishVotes'>;
-  readonly polls: Pick<Voting['polls'], 'hurryCommits' | 'list' | 'takesOffers'>;
+  readonly polls: Pick<Voting['polls'], 'hurryCommits' | 'list'>;
+  readonly registers: Pick<Voting['registers'], 'guard'> & { readonly table: { readonly lossMs: number } };
   readonly voteBudget: Pick<RegisterBudget, 'ownBytes'>;
 
   constructor(ports: ClusterPorts, self: Self, options: ClusterOptions, start?: FormationStart) {
@@ -219,6 +220,7 @@ export class Cluster {
     this.listChanger = listChanger;
     this.conditional = conditional;
     this.polls = voting.polls;
+    this.registers = voting.registers;
     this.voteBudget = registers.budget;
   }
 }

@@ -31,7 +31,7 @@ import {
 import type { ChangeReceipt } from './deciding/receipts.js';
 import type { ListAdopter } from './list/list-adopter.js';
 import type { ListChanger } from './list/list-changer.js';
-import { BEGIN_ADVICE, blockedText, waitText } from './memory/blocks.js';
+import { BEGIN_ADVICE, blockedText, leasesBlockedText, waitText } from './memory/blocks.js';
 import type { RegisterTable } from './memory/register-table.js';
 
 const UNSAVED = 'too few voters can write to their data directories; see their logs';
@@ -188,7 +188,7 @@ export class ConditionalWriter {
     };
     const hash = requestId ? hashOfChange(condition, value) : 0;
     const proposal: Proposal = {
-      plan: (present, _wasUsed, _heldMs, receipts) =>
+      plan: (present, _heldMs, receipts) =>
         !(requestId && receipts?.mayHave(requestId)) && isMet(present) ? (next ?? 'nothing') : 'keep',
       sign: (receipts, { version, ttlSeconds }, former) =>
         requestId && receipts.addChange(requestId, hash, { version, ttlSeconds, isNew: former === undefined }),
@@ -313,10 +313,8 @@ export class ConditionalWriter {
     const blockedMs = (isMinority ? 1 : seconds) * 1000;
     const { missing, lost } = (!isReservedKey(key) && this.#parts.adopter.blocked) || {};
     const isAll = missing !== undefined || !isOneKey;
-    const all = isReservedKey(key)
-      ? `taking tasks is blocked for ${waitText(seconds, 'leases')}`
-      : blockedText({ seconds, missing, lost });
-    const what = isAll ? all : `this key is blocked for ${waitText(seconds)}`;
+    const locks = isAll ? blockedText({ seconds, missing, lost }) : `this key is blocked for ${waitText(seconds)}`;
+    const what = isReservedKey(key) ? leasesBlockedText(seconds) : locks;
     return { kind: 'undecided', why: `${what}; ${advice}`, blockedMs, ...(isOneKey && { isOneKey }) };
   }
 

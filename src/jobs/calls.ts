@@ -1,13 +1,13 @@
 import type { Entry } from '../basics/entry.js';
-import { MAX_ID_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { MAX_WIRE_TTL_S } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
-import { isClientKey, isCount, isJsonObject, type JsonObject } from '../wire/fields.js';
+import { isClientKey, isCount, isJsonObject } from '../wire/fields.js';
 import { MAX_REQUEST_ID_CHARS } from '../wire/request-id.js';
 
 // The calls on counters and queues, and their outcomes. Nodes send them to each other as they are, so each type is
 // derived from the checks of its fields.
 
-/** Maximum size of a task. Every take and renewal sends it to the voters again, in a message of at most 64 KiB. */
+/** Maximum size of a task. It must fit into one segment of its queue's log. */
 export const MAX_TASK_BYTES: number = 60 * 1024;
 export const MAX_ERROR_BYTES = 1024;
 export const MAX_WORKER_BYTES = 64;
@@ -16,6 +16,8 @@ export const MAX_ATTEMPTS = 1000;
 export const PAGE = 100;
 /** Maximum number of calls that a node runs at once. */
 export const MAX_CALLS = 10_000;
+/** Maximum number of calls in a list. */
+export const MAX_LISTED = 256;
 
 type Check<T> = (value: unknown) => value is T;
 type Shape = Readonly<Record<string, Check<unknown>>>;
@@ -66,7 +68,6 @@ const isInteger = (value: unknown): value is number => Number.isSafeInteger(valu
 const isFlag = (value: unknown): value is boolean => typeof value === 'boolean';
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isData = (value: unknown): value is Uint8Array => value instanceof Uint8Array && value.length <= MAX_TASK_BYTES;
-const isLink = (value: unknown): value is string => isName(value, 2 * MAX_ID_BYTES);
 const isSeconds = between(1, MAX_WIRE_TTL_S);
 const isNatural = between(0, Number.MAX_SAFE_INTEGER);
 
@@ -112,13 +113,6 @@ const CALLS = {
     limitSeconds: optional(isSeconds),
     /** Set if even a finished task keeps its id, for as long as it has a receipt. */
     isOnce: optional(isFlag),
-    /**
-     * Set on the first attempt with a generated id, which needs no vote: a cluster time that is the same in all copies of
-     * the attempt.
-     */
-    draftMs: optional(isNatural),
-    /** Links to the task before it in its list. See `queues/list-order.ts`. */
-    after: optional(isLink),
   },
   take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds, worker: optional(isWorkerName) },
   /** `isFinished` lifts the attempt's time limit, while its result waits for room. */
@@ -148,6 +142,9 @@ const CALLS = {
   },
 };
 
+/** The calls that can be part of a list. */
+const LISTED_KINDS = ['add', 'take', 'done'] as const;
+
 /**
  * What became of one increment. `value` is the counter after it. `isReused` means that a different request has used its
  * id. It comes with `unsure`.
@@ -162,7 +159,7 @@ const STATS = {
   delayed: isNatural,
   aside: isNatural,
   oldestMs: isNatural,
-  /** See `ExpiredTasks`. */
+  /** See `Tally`. */
   expired: isNatural,
 };
 const ATTEMPTS = { attempts: isNatural, failure: optional(oneOf(...FAILURES)), message: optional(isData) };
@@ -180,12 +177,23 @@ const OUTCOMES = {
   counted: { counts: listOf(COUNT), leftMs: isNatural },
   'not-a-number': {},
   added: { isNew: isFlag },
-  /** Only the coordinator has the new task, which is in `entry`. See `queues/drafts.ts`. */
-  drafted: { witness: (value: unknown): value is readonly unknown[] => Array.isArray(value) },
-  /** The task is in `entry`. `isNew` is set if this very call started the lease. */
-  leased: { isNew: optional(isFlag) },
-  /** `isHeld` says that the next task is waiting for the one before it in its list. */
-  empty: { isHeld: optional(isFlag) },
+  /**
+   * `isNew` is set if this very call started the lease, and `hasMore` if further tasks are waiting. A renewal doesn't get
+   * the task's `data`.
+   */
+  leased: {
+    id: isTaskId,
+    attempts: isNatural,
+    maxAttempts: isNatural,
+    leaseMs: isNatural,
+    fence: isNatural,
+    resultSeconds: isNatural,
+    limitSeconds: isNatural,
+    data: optional(isData),
+    isNew: optional(isFlag),
+    hasMore: optional(isFlag),
+  },
+  empty: {},
   ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
   /**
    * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`.
@@ -203,17 +211,18 @@ const OUTCOMES = {
   },
   cleared: { count: isNatural, cursor: optional(isCursor) },
   queues: {
-    queues: listOf({ name: isQueueName, ...STATS, dataBytes: isNatural }),
+    /** `bytes` is what the queue counts towards the storage cap. Voters of 0.10.0 leave it out. */
+    queues: listOf({ name: isQueueName, ...STATS, dataBytes: isNatural, bytes: optional(isNatural) }),
     cursor: optional(isQueueName),
   },
-  /** The task isn't in the state that the call needs. For a worker, the lease is lost. */
-  unmet: { why: optional(oneOf('cancelled', 'time_limit')) },
+  /** The task isn't in the state that the call needs. For a worker or a `requeue`, `why` says how the lease ended. */
+  unmet: { why: optional(oneOf('cancelled', 'time_limit', 'requeued', 'ended')) },
   stats: STATS,
   aside: { tasks: listOf(ASIDE), cursor: optional(isCursor) },
   tasks: { tasks: listOf(LISTED), cursor: optional(isTasksCursor) },
   /** The node can't coordinate now. Nothing has changed, and another node may be asked. */
   declined: { why: isText },
-  /** The node may lack tasks that another node has. */
+  /** The node lacks a part of the queue that another node may have. */
   unsure: { why: isText },
   // The rest mean the same as in `ChangeOutcome`.
   undecided: { why: isText, blockedMs: optional(isNatural) },
@@ -229,25 +238,46 @@ export type QueueStats = Fields<typeof STATS>;
 export type AsideTask = Fields<typeof ASIDE>;
 export type ListedTask = Fields<typeof LISTED>;
 
-export type JobCall = OneOf<typeof CALLS>;
+type SingleCall = OneOf<typeof CALLS>;
+export type ListedCall = Extract<SingleCall, { readonly kind: (typeof LISTED_KINDS)[number] }>;
+
+/** Calls on one queue that take effect together and in order. They fit into one segment. */
+export type CallList = {
+  readonly kind: 'list';
+  readonly queue: string;
+  readonly calls: readonly ListedCall[];
+  readonly untilMs?: number | undefined;
+  /** Set once no voter has had room for all of its tasks. */
+  readonly mayFitInPart?: boolean;
+};
+
+export type JobCall = SingleCall | CallList;
 export type CallOf<Kind extends JobCall['kind']> = Extract<JobCall, { readonly kind: Kind }>;
-export type QueueCall = Exclude<JobCall, { readonly kind: 'increment' }>;
+export type QueueCall = Exclude<JobCall, { readonly kind: 'increment' | 'queues' }>;
 type TimedCall = CallOf<
-  { [Kind in JobCall['kind']]: 'untilMs' extends keyof (typeof CALLS)[Kind] ? Kind : never }[JobCall['kind']]
+  | 'list'
+  | { [Kind in SingleCall['kind']]: 'untilMs' extends keyof (typeof CALLS)[Kind] ? Kind : never }[SingleCall['kind']]
 >;
+
 /** `entry` is the value that the call wrote, if the caller's node needs it. */
-export type JobOutcome = OneOf<typeof OUTCOMES> & { readonly entry?: Entry | undefined };
+export type JobOutcome = (
+  | OneOf<typeof OUTCOMES>
+  | { readonly kind: 'list'; readonly outcomes: readonly JobOutcome[] }
+) & {
+  readonly entry?: Entry | undefined;
+};
 
 export type OutcomeOf<Kind extends JobOutcome['kind']> = Extract<JobOutcome, { readonly kind: Kind }>;
 
+export const OK: JobOutcome = { kind: 'ok', isSetAside: false };
 export const UNMET: JobOutcome = { kind: 'unmet' };
 export const UNKNOWN: JobOutcome = { kind: 'unknown' };
 export const OVERLOADED: JobOutcome = { kind: 'overloaded' };
 export const FULL: JobOutcome = { kind: 'full' };
 export const LATE: JobOutcome = { kind: 'late' };
 
-/** Asks a voter to finish its open votes on tasks, so that the sender can copy them from its store. */
-export const FINISH_VOTES = { kind: 'finish-votes' } as const;
+/** The kind of a request for the queues that a voter knows, from the name `first` on. */
+export const QUEUE_NAMES = 'queue-names';
 
 /** The kind of a notice that another node is using the counter `key` too. */
 export const SHARED_COUNTER = 'shared';
@@ -268,19 +298,34 @@ export function isPlace(value: unknown): value is Place {
 }
 
 export function isTimed(call: JobCall): call is TimedCall {
-  return 'untilMs' in CALLS[call.kind];
+  return call.kind === 'list' || 'untilMs' in CALLS[call.kind];
+}
+
+export function isListed(call: JobCall): call is ListedCall {
+  return LISTED_KINDS.includes(call.kind as ListedCall['kind']);
 }
 
 export function bytesOf(call: JobCall | JobOutcome): number {
-  return 'data' in call ? (call.data?.byteLength ?? 0) : 0;
+  if (call.kind !== 'list') return 'data' in call ? (call.data?.byteLength ?? 0) : 0;
+  let bytes = 0;
+  for (const each of 'calls' in call ? call.calls : call.outcomes) bytes += bytesOf(each);
+  return bytes;
 }
 
-export function isJobCall(call: JsonObject): call is JobCall {
-  return fits(CALL_SHAPES.get(call['kind']), call);
+export function isJobCall(call: unknown): call is JobCall {
+  if (!isJsonObject(call)) return false;
+  if (call['kind'] !== 'list') return fits(CALL_SHAPES.get(call['kind']), call);
+  const { queue, calls } = call;
+  const isPart = (each: unknown): boolean => isJobCall(each) && isListed(each) && each.queue === queue;
+  return (
+    fits(TIMED, call) && Array.isArray(calls) && calls.length > 0 && calls.length <= MAX_LISTED && calls.every(isPart)
+  );
 }
 
-export function isJobOutcome(outcome: JsonObject): outcome is JobOutcome {
-  return fits(OUTCOME_SHAPES.get(outcome['kind']), outcome);
+export function isJobOutcome(outcome: unknown): outcome is JobOutcome {
+  if (!isJsonObject(outcome)) return false;
+  if (outcome['kind'] !== 'list') return fits(OUTCOME_SHAPES.get(outcome['kind']), outcome);
+  return Array.isArray(outcome['outcomes']) && outcome['outcomes'].every(isJobOutcome);
 }
 
 /** Identifies a take. Clients choose lease ids, so one must never affect a take on another queue. */

@@ -7,12 +7,13 @@ import type { Store } from '../ports/store.js';
 /** All that counters and queues may use of the `Cluster`. */
 export type ClusterForJobs = Pick<
   Cluster,
+  | 'applier'
   | 'calls'
   | 'conditional'
   | 'latency'
   | 'members'
   | 'polls'
-  | 'quorums'
+  | 'registers'
   | 'repair'
   | 'replica'
   | 'replicaClient'
@@ -25,7 +26,7 @@ export type ClusterForJobs = Pick<
 /** What the classes of this folder share. */
 export interface JobParts extends Ports {
   readonly clock: ClusterClock;
-  readonly store: Store;
+  readonly store: Store & { readonly isFull: boolean };
   readonly self: Self;
   readonly cluster: ClusterForJobs;
 }

@@ -24,10 +24,19 @@ export type PutOutcome = 'stored' | 'stale' | 'expired' | 'full';
  */
 export type Purpose = 'votes' | 'cache' | 'new' | 'result' | 'change' | 'copy';
 
-/** Called synchronously during each change. An observer may read the store but must not write to it. */
+/** Lets the logs of queues overrule the store on reserved keys. */
+export interface LogKeeper extends StoreObserver {
+  /** Whether the entry is outdated, although its key has no newer version. */
+  refuses(entry: Entry): boolean;
+  /** Whether the entry may use the room that `Store.reserve` has set aside. */
+  mayUseReserve(entry: Entry): boolean;
+}
+
+/**
+ * Called synchronously during each change. An observer may read the store but must not write to it. Only the `LogKeeper`,
+ * which is called last, may change other keys in `stored`.
+ */
 export interface StoreObserver {
-  /** Returns how many more bytes the observer will count towards the storage cap once the entry is stored. */
-  bytesFor?(entry: Entry): number;
   /** A value was stored, replacing any previous value of its key. The entry is only valid until the next write. */
   stored(entry: Entry): void;
   /**
@@ -129,6 +138,10 @@ export interface Store {
   readonly capacity: number;
   /** Counts heap that is used outside the store towards the storage cap. A negative number gives it back. */
   countBeside(bytes: number): void;
+  /** Sets room aside for the logs of queues. A negative number gives it back. */
+  reserve(bytes: number): void;
+  /** Whether the bytes fit below the cap if they may use that room. */
+  hasRoomWithReserve(bytes: number): boolean;
   /** Whether `countBeside` would stay within the purpose's share of the cap. */
   hasRoomBeside(bytes: number, purpose: Purpose): boolean;
   /** Like `hasRoomBeside`. If there is no room, a rejected write is counted. */

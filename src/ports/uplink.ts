@@ -64,6 +64,8 @@ export interface Uplink {
   readonly passesWritesOn: boolean;
   /** The fraction of the parent's storage that is in use, if the parent has more storage than this node. */
   readonly parentShare: number | undefined;
+  /** The protocol version of the current parent, or 0. */
+  readonly parentProtocol: number;
   /** What the last parent said. It still applies while this node is offline. */
   readonly weakness: Weakness | undefined;
   /**

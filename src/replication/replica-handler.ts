@@ -65,6 +65,11 @@ export type ReplicaReceipt =
   | { readonly kind: 'ok'; readonly answer: ReplicaAnswer }
   | { readonly kind: 'foreign' | 'stranger' | 'early' };
 
+export interface JobSender {
+  readonly isAttached: boolean;
+  readonly protocol: number;
+}
+
 interface HandlerParts {
   readonly peers: Peers;
   readonly applier: Applier;
@@ -80,7 +85,7 @@ interface HandlerParts {
  */
 export class ReplicaHandler {
   /** Runs another node's call on a counter or a queue. Never rejects. */
-  onJob: ((request: ReplicaRequest<'job'>, isAttached: boolean) => Promise<ReplicaReply<'job'>>) | undefined;
+  onJob: ((request: ReplicaRequest<'job'>, sender: JobSender) => Promise<ReplicaReply<'job'>>) | undefined;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #parts: HandlerParts;
@@ -153,7 +158,10 @@ export class ReplicaHandler {
   }
 
   #dispatch(request: ReplicaRequest): LaterReply {
-    if (request.op === 'job' && this.onJob) return this.onJob(request, false);
+    if (request.op === 'job' && this.onJob) {
+      const { protocol = 0 } = this.#parts.peers.members.get(request.from) ?? {};
+      return this.onJob(request, { isAttached: false, protocol });
+    }
     if (request.op === 'purge') return this.#parts.purger.receive(request);
     if (request.op === 'vote')
       return this.#isUnaware(request) ? { op: 'vote' } : this.#parts.voting.adopter.acceptor.receive(request);

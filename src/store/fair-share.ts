@@ -82,15 +82,20 @@ export class FairShare {
     this.#rows.reserve(slot);
     this.#rows.setInt32(slot, OWNER, this.#owners.acquire(address));
     this.#rows.setInt32(slot, CHARGE, bytes);
-    this.#bytes.set(address, this.bytesOf(address) + bytes);
+    this.add(address, bytes);
+  }
+
+  /** Changes what the address holds. */
+  add(address: string, bytes: number): void {
+    const sum = this.bytesOf(address) + bytes;
+    if (sum > 0) this.#bytes.set(address, sum);
+    else this.#bytes.delete(address);
   }
 
   release(slot: number): void {
     const address = this.ownerOf(slot);
     if (address === undefined) return;
-    const left = this.bytesOf(address) - this.#chargeOf(slot);
-    if (left > 0) this.#bytes.set(address, left);
-    else this.#bytes.delete(address);
+    this.add(address, -this.#chargeOf(slot));
     this.#owners.release(this.#rows.int32(slot, OWNER));
     this.#rows.setInt32(slot, CHARGE, 0);
   }

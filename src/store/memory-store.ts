@@ -2,7 +2,6 @@ import { type Entry, type ExpiredVersion, endOf, expiredEntry } from '../basics/
 import { isReservedKey, RESERVED_PREFIX } from '../basics/reserved-keys.js';
 import { ownedText } from '../basics/text.js';
 import { compareVersions, type Version } from '../basics/version.js';
-import { isReceipt } from '../jobs/queues/receipts.js';
 import { type Assertions, assertionsOf } from '../ports/assertions.js';
 import type { Restamp } from '../ports/cluster-clock.js';
 import { type Clock, counters, type Ports, type Timer } from '../ports/ports.js';
@@ -11,6 +10,7 @@ import type {
   Inventory,
   KeyPage,
   KeyQuery,
+  LogKeeper,
   Purpose,
   PutOutcome,
   Store,
@@ -71,6 +71,7 @@ export class MemoryStore implements Store {
   /** At most four: for clients that wait for a value, watch keys or wait for a claim, and for attached caches. */
   #observers: readonly StoreObserver[] = [];
   #reservedObservers: readonly StoreObserver[] = [];
+  #keeper: LogKeeper | undefined;
 
   /** @param maxTtlSeconds how long expired versions are remembered, until a value with a longer TTL arrives */
   constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics' | 'assertions'>, caps: StorageCaps, maxTtlSeconds = 0) {
@@ -116,7 +117,13 @@ export class MemoryStore implements Store {
 
   /** Notifies `observer` of every change to a reserved key. */
   observeReserved(observer: StoreObserver): void {
-    this.#reservedObservers = [...this.#reservedObservers, observer];
+    this.#reservedObservers = [observer, ...this.#reservedObservers];
+  }
+
+  /** Call this before `observeReserved`. */
+  setKeeper(keeper: LogKeeper): void {
+    this.#keeper = keeper;
+    this.#reservedObservers = [keeper];
   }
 
   /** Starts freeing expired entries in the background. Reads and writes work even if this is never called. */
@@ -147,6 +154,7 @@ export class MemoryStore implements Store {
       this.keepVersion(entry.key, endOf(entry));
       return 'stale';
     }
+    if (isReservedKey(entry.key) && this.#keeper?.refuses(entry)) return 'stale';
     const formerEndMs = current === undefined ? 0 : this.#slots.endMs(current);
     if (nowMs >= entry.expiresAtMs) {
       const owner = current === undefined ? undefined : this.#shares.ownerOf(current);
@@ -198,6 +206,19 @@ export class MemoryStore implements Store {
     if (isFair || growth <= 0) return undefined;
     this.#counters.repram_store_rejected_share_total.inc();
     return 'share';
+  }
+
+  /** Like `refusalOf`, for bytes that get no key of their own. The caller charges them with `chargeBeside`. */
+  refusalBeside(address: string, bytes: number): 'full' | 'share' | undefined {
+    if (!this.admitsBeside(bytes, 'new')) return 'full';
+    if (!this.hasFairShare || this.#isWithinShare(address, undefined, bytes, bytes)) return undefined;
+    this.#counters.repram_store_rejected_share_total.inc();
+    return 'share';
+  }
+
+  /** A negative number gives the bytes back. */
+  chargeBeside(address: string, bytes: number): void {
+    this.#shares.add(address, bytes);
   }
 
   get hasFairShare(): boolean {
@@ -340,6 +361,14 @@ export class MemoryStore implements Store {
     this.#use.addBeside(bytes);
   }
 
+  reserve(bytes: number): void {
+    this.#use.reserve(bytes);
+  }
+
+  hasRoomWithReserve(bytes: number): boolean {
+    return this.#use.hasRoomWithReserve(bytes);
+  }
+
   hasRoomBeside(bytes: number, purpose: Purpose): boolean {
     return this.#use.hasRoomBeside(bytes, SHARES[purpose]);
   }
@@ -413,10 +442,9 @@ export class MemoryStore implements Store {
 
   /** Returns whether the entry fits if it replaces the one in `current`. Frees as many expired entries as necessary. */
   #makeRoom(entry: Entry, current: number | undefined, nowMs: number): boolean {
-    let { byteLength } = entry.bytes;
-    if (isReservedKey(entry.key))
-      for (const observer of this.#reservedObservers) byteLength += observer.bytesFor?.(entry) ?? 0;
-    return this.#freeFor(Buffer.byteLength(entry.key), byteLength, current, nowMs, 'copy');
+    if (this.#freeFor(Buffer.byteLength(entry.key), entry.bytes.byteLength, current, nowMs, 'copy')) return true;
+    const mayUseReserve = isReservedKey(entry.key) && this.#keeper?.mayUseReserve(entry) === true;
+    return mayUseReserve && this.hasRoomWithReserve(this.growthFor(entry.key, entry.bytes.byteLength));
   }
 
   #freeFor(
@@ -517,8 +545,7 @@ export class MemoryStore implements Store {
     const isReserved = isReservedKey(key);
     if (!isValue) this.forgettableBytes[isReserved ? 'tasks' : 'values'] += bytes;
     if (isReserved) {
-      const isFinished = !isValue || isReceipt(this.#slots.peekAt(slot, key));
-      this.#bytesByKind[isFinished ? 'finishedTasks' : 'tasks'] += bytes;
+      this.#bytesByKind[isValue ? 'tasks' : 'finishedTasks'] += bytes;
     } else if (isValue) {
       this.#values += sign;
       this.#bytesByKind.values += bytes;

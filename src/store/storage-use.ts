@@ -74,6 +74,8 @@ export class StorageUse {
   #entries = 0;
   #bytes = 0;
   #heapBytes = 0;
+  /** The part of both counts that is only set aside. */
+  #reservedBytes = 0;
   #isNearlyFull = false;
   #fullLoggedMs = Number.NEGATIVE_INFINITY;
   #lastRefusal: { readonly atMs: number; readonly share: number } | undefined;
@@ -92,15 +94,16 @@ export class StorageUse {
     this.#maxHeapBytes = maxHeapBytes;
     this.#clock = clock;
     this.#log = log;
-    metrics.gauge('repram_store_bytes', 'Bytes that count towards the storage cap.', () => this.#bytes);
+    metrics.gauge('repram_store_bytes', 'Bytes that count towards the storage cap.', () => this.bytes);
     if (maxBytes > 0) metrics.gauge('repram_store_max_bytes', 'The storage cap in bytes.', () => maxBytes);
     this.#counters = counters(metrics, {
       repram_store_rejected_full_total: 'Writes rejected because the store was full.',
     });
   }
 
+  /** Room that is set aside counts only as far as it exists. */
   get bytes(): number {
-    return this.#bytes;
+    return Math.max(this.#bytes - this.#reservedBytes, Math.min(this.#bytes, this.maxBytes));
   }
 
   /** Whether the store is rejecting writes. One oversized value doesn't make a store with plenty of room full. */
@@ -150,6 +153,16 @@ export class StorageUse {
   addBeside(bytes: number): void {
     this.#count(bytes, bytes);
     if (bytes > 0) this.#warnIfNearlyFull();
+  }
+
+  /** Sets room aside. A negative number gives it back. */
+  reserve(bytes: number): void {
+    this.#reservedBytes += bytes;
+    this.addBeside(bytes);
+  }
+
+  hasRoomWithReserve(bytes: number): boolean {
+    return bytes <= 0 || this.hasRoomBeside(bytes - this.#reservedBytes, 1);
   }
 
   #count(bytes: number, heapBytes: number): void {

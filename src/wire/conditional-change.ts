@@ -47,6 +47,8 @@ export interface NewValue {
    * The default is the whole TTL, up to `MAX_HOLD_S`. It is 0 for mere data, such as a counter.
    */
   readonly holdSeconds?: number | undefined;
+  /** Set if the hold is only what is left of an earlier one. The value grants nothing, so it passes a block. */
+  readonly keepsHold?: boolean | undefined;
   readonly isLock?: boolean | undefined;
 }
 

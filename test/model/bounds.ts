@@ -1,10 +1,11 @@
 import type { FenceSearch } from './fences.js';
+import type { LogDefect, LogSearch } from './logs.js';
 import type { Budget, PurgeSearch } from './purges.js';
 
 /** One exhaustive search. The models explain their bounds. */
 export interface Search {
   readonly title: string;
-  readonly model: 'register' | 'succession' | 'restart-rule' | 'repeats' | 'drafts';
+  readonly model: 'register' | 'succession' | 'restart-rule' | 'repeats';
   readonly bounds: Readonly<Record<string, number>>;
   /** Deliberate defects that this search must find. Those of the simulation have the same names. */
   readonly defects?: readonly string[];
@@ -51,12 +52,6 @@ export const QUICK: readonly Search[] = [
     'a-repeat-answers-without-a-vote',
     'repeats-ignore-a-loss',
   ),
-  {
-    title: 'a new task without a vote, sent twice and repeated',
-    model: 'drafts',
-    bounds: {},
-    defects: ['drafts-are-dated-on-arrival', 'repeats-trust-a-draft', 'repeats-are-drafts', 'late-drafts-pass-a-purge'],
-  },
   succession(2, 3, 'one-node-alone-changes-the-voters', 'wiped-electors-count'),
   restartRule(2, 'a-reused-address-breaks-a-tie'),
   restartRule(3, 'wiped-voters-prove-that-no-lock-is-held', 'witnesses-hide-an-accepted-list'),
@@ -127,6 +122,31 @@ export const QUICK_FENCES: readonly FenceSearch[] = [
 ];
 
 export const LARGE_FENCES: readonly FenceSearch[] = [fences(5)];
+
+function logs(voters: number, ballots: number, ...defects: LogDefect[]): LogSearch {
+  return {
+    title: `a queue's log on ${voters} voters, with ${ballots} ballots and a restart`,
+    voters,
+    ballots,
+    defects,
+  };
+}
+
+export const QUICK_LOGS: readonly LogSearch[] = [
+  logs(
+    3,
+    3,
+    'voters-accept-heads-without-their-ancestors',
+    'voters-store-any-replaced-vote',
+    'proposers-build-on-an-open-head',
+    'finished-votes-need-no-ancestors',
+    'voters-trim-before-the-decision',
+    'segments-are-named-by-their-position',
+    'new-voters-copy-only-the-head',
+  ),
+];
+
+export const LARGE_LOGS: readonly LogSearch[] = [logs(4, 2), logs(5, 2)];
 
 export const LARGE_PURGES: readonly PurgeSearch[] = [
   purges('two at once', { purges: 2 }, ['steps'], 'members-follow-two-purges'),

@@ -3,6 +3,8 @@
 // Three proposers make one attempt each: the claim, its release, and a vote on the write. That vote is either the check
 // after a warning, or takes the plain write's place. Any message may be lost or late, and one voter may restart.
 
+import { exploreAll, type Finding, groupsOf } from './breadth-first.js';
+
 export type FenceDefect =
   | 'only-votes-fence-a-key'
   | 'fenced-keys-are-forgotten'
@@ -260,12 +262,6 @@ function isFree({ vote, storesWrite }: Voter): boolean {
   return vote === 'none' && !storesWrite;
 }
 
-function groupsOf([first, ...rest]: readonly Voter[], size: number): readonly (readonly Voter[])[] {
-  if (size === 0) return [[]];
-  if (first === undefined) return [];
-  return [...groupsOf(rest, size - 1).map((group) => [first, ...group]), ...groupsOf(rest, size)];
-}
-
 /** The voters are interchangeable, so states that differ only in their order get the same name. */
 function nameOf({ voters, claim, release, check, acks, isWarned, restartedAt }: State): string {
   const ofVoter = (voter: Voter): string =>
@@ -276,33 +272,9 @@ function nameOf({ voters, claim, release, check, acks, isWarned, restartedAt }: 
   return [...names, acks, +isWarned, restartedAt].join('');
 }
 
-interface Trail {
-  readonly state: State;
-  readonly label: string;
-  readonly before: Trail | undefined;
-}
-
-function storyOf({ label, before }: Trail): string {
-  return before === undefined ? label : `${storyOf(before)}; ${label}`;
-}
-
-/** Searches breadth first, so a fault comes with one of its shortest stories. */
-export function exploreFences(
-  { voters }: FenceSearch,
-  defect?: FenceDefect,
-): { fault: string | undefined; states: number } {
+export function exploreFences({ voters }: FenceSearch, defect?: FenceDefect): Finding {
   const rules = new Rules(voters, defect);
   const proposers = { claim: IDLE, release: IDLE, check: IDLE };
   const first = { voters: Array(voters).fill(EMPTY), ...proposers, acks: 0, isWarned: false, restartedAt: -1 };
-  const seen = new Set<string>();
-  for (let trails: Trail[] = [{ state: first, label: 'the key is free', before: undefined }]; trails.length > 0; ) {
-    const broken = trails.find(({ state }) => rules.faultOf(state));
-    if (broken) return { fault: `${storyOf(broken)}; ${rules.faultOf(broken.state)}`, states: seen.size };
-    trails = trails.flatMap((before) =>
-      [...rules.steps(before.state)]
-        .filter(([, state]) => seen.size < seen.add(nameOf(state)).size)
-        .map(([label, state]) => ({ state, label, before })),
-    );
-  }
-  return { fault: undefined, states: seen.size };
+  return exploreAll(['the key is free', first], rules, nameOf);
 }

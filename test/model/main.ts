@@ -1,10 +1,21 @@
-// Checks the models of voting with Spin, and the models of purges and fences.
+// Checks the models of voting with Spin, and the models of purges, fences and logs.
 import { copyFileSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseFlags, runTool } from '../../scripts/lib/usage.js';
 import { needSpin, run } from '../deploy/support/programs.js';
-import { LARGE, LARGE_FENCES, LARGE_PURGES, QUICK, QUICK_FENCES, QUICK_PURGES, type Search } from './bounds.js';
+import {
+  LARGE,
+  LARGE_FENCES,
+  LARGE_LOGS,
+  LARGE_PURGES,
+  QUICK,
+  QUICK_FENCES,
+  QUICK_LOGS,
+  QUICK_PURGES,
+  type Search,
+} from './bounds.js';
 import { exploreFences, type FenceSearch } from './fences.js';
+import { exploreLogs, type LogSearch } from './logs.js';
 import { explorePurges, type PurgeSearch } from './purges.js';
 
 const HELP = `npm run model [-- options]
@@ -46,6 +57,10 @@ function checkFences(search: FenceSearch): boolean {
   return report(search, exploreFences(search), (defect) => exploreFences(search, defect).fault === undefined);
 }
 
+function checkLogs(search: LogSearch): boolean {
+  return report(search, exploreLogs(search), (defect) => exploreLogs(search, defect).fault === undefined);
+}
+
 /** Prints a search's result, and then looks for its defects. Returns true if all is well. */
 function report<Defect extends string>(
   { title, defects = [] }: { readonly title: string; readonly defects?: readonly Defect[] },
@@ -74,6 +89,7 @@ function main(args: readonly string[]): number {
   const results = [
     ...(large ? LARGE_PURGES : QUICK_PURGES).map(checkPurges),
     ...(large ? LARGE_FENCES : QUICK_FENCES).map(checkFences),
+    ...(large ? LARGE_LOGS : QUICK_LOGS).map(checkLogs),
     ...(large ? LARGE : QUICK).map((search, at) => check(search, join(folder, `${at}`))),
   ];
   return results.includes(false) ? 1 : 0;

@@ -1,6 +1,6 @@
 // Tasks that expire unfinished are counted once, through every node, and for a day.
 import { expect, test } from 'vitest';
-import { adding, cluster, drafting, queue, times } from './world/job-cluster.js';
+import { adding, cluster, generating, queue, times } from './world/job-cluster.js';
 
 const HOUR_S = 3600;
 
@@ -22,7 +22,7 @@ test('every node reports the count, also once the queue is empty', async () => {
   expect(await expired()).toBe(7);
   await site.run(90);
   for (const node of [...nodes, child]) {
-    expect([await expired(node), node.core.jobs.expired.countOf(queue)]).toEqual([7, 7]);
+    expect([await expired(node), node.core.jobs.copies.expiredIn(queue)]).toEqual([7, 7]);
     expect((await run({ kind: 'queues', prefix: '' }, node)).queues).toMatchObject([
       { name: queue, waiting: 0, expired: 7 },
     ]);
@@ -128,9 +128,9 @@ test.each([
   ['another voter is frozen for longer than the key lasts', 2, 20, 100, 'frozen'],
 ])('a finished task does not count if %s', async (_, place, ttlSeconds, awaySeconds, how) => {
   const { site, world, nodes, voters, run, take, addShort, metrics } = await setUp();
-  const counts = () => nodes.map(({ core }) => core.jobs.queues.stats(queue).expired);
+  const counts = () => nodes.map(({ core }) => core.jobs.copies.expiredIn(queue));
   await site.run(20);
-  await run({ ...drafting(voters[1]), ttlSeconds }, voters[1]);
+  await run(generating({ ttlSeconds }), voters[1]);
   await site.run(0.3);
   if (how === 'cut') site.cut([nodes.indexOf(voters[place]) + 1]);
   else world.stall(voters[place], awaySeconds * 1000);

@@ -9,8 +9,8 @@ test.each([1, 4])('charges calls from another node to their source, %i at a time
   const { replica } = coordinator.core.cluster;
   const { onJob } = replica;
   const kinds = new Set();
-  replica.onJob = async (request, isAttached) => {
-    const reply = await onJob({ ...request, source: 'large' }, isAttached);
+  replica.onJob = async (request, from) => {
+    const reply = await onJob({ ...request, source: 'large' }, from);
     for (const { kind, isOverShare } of reply.outcome?.rows ?? [reply.outcome ?? {}])
       kinds.add(isOverShare ? 'share' : kind);
     return reply;
@@ -28,7 +28,8 @@ test('charges the calls and places of an attached node to their source', async (
     cluster: { replica },
     store,
   } = nodes[0].core;
-  const ask = async (call, source) => (await site.result(replica.onJob({ call, source }, true))).outcome;
+  const ask = async (call, source) =>
+    (await site.result(replica.onJob({ call, source }, { isAttached: true }))).outcome;
   for (let at = 0; at < 1000; at++)
     await ask({ kind: 'place', line: `k${'x'.repeat(1000)}`, by: `${at}`, sinceMs: 1 }, 'large');
   expect(store.held.bytes / store.maxBytes).toBeCloseTo(0.8, 2);

@@ -42,7 +42,7 @@ describe.each([1, 3, 5, 12])('%i nodes and an attached one', (size) => {
     const { site, all, run } = await withChild(size);
     const counts = all.map(() => 0);
     all.forEach(async ({ core }, at) => {
-      while ((await core.jobs.takes.begin(taking(50)).result).outcome.entry) counts[at]++;
+      while ((await core.jobs.takes.begin(taking(50)).result).outcome.kind === 'leased') counts[at]++;
     });
     for (let index = 0; index < 3 * all.length; index++) {
       await site.run(0.2);
@@ -166,7 +166,8 @@ describe.each([3, 5])('on %i nodes', (size) => {
         core.jobs.run(call).then((outcome) => (outcome.kind === 'unknown' ? settle(call) : outcome));
       void (async () => {
         for (;;) {
-          const task = taskIn(await settle(taking(55)));
+          const call = taking(55);
+          const task = taskIn(await settle(call), call);
           await clock.sleep(40);
           if (task) ran.push(task.id);
           if (task) await settle({ kind: 'done', queue, id: task.id, leaseId: task.leaseId });

@@ -1,8 +1,8 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { MAX_TASK_BYTES } from '../../src/jobs/calls.js';
-import { HEAD_BYTES, keyOfTask, OUTCOME_S } from '../../src/jobs/queues/task.js';
-import { QueueIndex } from '../../src/jobs/queues/task-index.js';
-import { adding, cluster, counting, drafting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
+import { headKeyOf } from '../../src/jobs/log/log-keys.js';
+import { OUTCOME_S } from '../../src/jobs/tasks/task.js';
+import { adding, cluster, counting, generating, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
 describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
   test('decide increments from all nodes together, and stop at the limit', async () => {
@@ -20,7 +20,8 @@ describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
     for (let index = 0; index < 1000; index++)
       void nodes[index % size].core.jobs.takes.begin(taking()).result.then(({ outcome }) => woken.push(outcome.kind));
     await site.run(1);
-    expect(asked.splice(0)).not.toContain('vote');
+    // The first takes share a few questions about the head.
+    expect(asked.splice(0).filter((op) => op === 'vote').length).toBeLessThanOrEqual(4 * size);
     await site.run(5);
     expect(asked).toEqual([]);
     await run(adding('a'));
@@ -93,9 +94,9 @@ describe.each([3, 5])('the order of tasks on %i nodes', (size) => {
 
 test.each(['generated', 'chosen'])('a list with %s ids keeps its order if the coordinator is frozen', async (ids) => {
   const { site, world, voters, run } = await cluster(3);
-  const calls = times(50, (at) => (ids === 'chosen' ? adding(`t${at}`) : drafting(voters[1])));
+  const calls = times(50, (at) => (ids === 'chosen' ? adding(`t${at}`) : generating()));
   world.stall(voters[0], 400);
-  await site.result(Promise.all(calls.map((call) => voters[1].core.jobs.run(call))));
+  await run({ kind: 'list', queue, calls }, voters[1]);
   await site.run(3);
   expect((await run({ kind: 'tasks', queue })).tasks.map(({ id }) => id)).toEqual(calls.map(({ id }) => id));
 });
@@ -130,41 +131,6 @@ test('a task returns when its lease ends, is set aside after its last attempt, a
   expect(await take()).toMatchObject({ id: 'a', attempts: 1 });
 });
 
-describe('a second task that one take has leased, with one attempt', () => {
-  async function twins() {
-    const { site, run } = await cluster(1);
-    const call = taking();
-    for (const id of ['twin', 'own']) await run(adding(id, { maxAttempts: 1 }));
-    const reserve = vi.spyOn(QueueIndex.prototype, 'reserve');
-    await run(call);
-    // The repeat doesn't see the first lease, as on a new coordinator.
-    vi.spyOn(reserve.mock.contexts[0].leases, 'get').mockReturnValueOnce(undefined);
-    reserve.mockRestore();
-    expect(taskIn(await run(call)).id).toBe('own');
-    const twin = () => run({ kind: 'get', queue, id: 'twin' });
-    return { site, run, twin, own: { queue, id: 'own', leaseId: call.leaseId, leaseSeconds: 10, delayMs: 0 } };
-  }
-
-  test.each(['renew', 'done', 'retry', 'postpone', 'release'])('goes back after %s', async (kind) => {
-    const { run, twin, own } = await twins();
-    await run({ kind, ...own });
-    expect(await twin()).toMatchObject({ state: 'waiting', attempts: 0 });
-  });
-
-  test("goes back if the worker's own task was cancelled", async () => {
-    const { run, twin, own } = await twins();
-    await run({ kind: 'cancel', queue, id: 'own', requestId: newId() });
-    await run({ kind: 'done', ...own });
-    expect(await twin()).toMatchObject({ state: 'waiting', attempts: 0 });
-  });
-
-  test('is set aside if the worker never reports', async () => {
-    const { site, twin } = await twins();
-    await site.run(11);
-    expect(await twin()).toMatchObject({ state: 'aside', failure: 'worker_lost' });
-  });
-});
-
 test('a repeated add or take has no second effect', async () => {
   const { run, take } = await cluster(3);
   const id = newId();
@@ -172,7 +138,7 @@ test('a repeated add or take has no second effect', async () => {
   await run(add);
   await run(adding('other'));
   await run(request);
-  const task = taskIn(await run(request));
+  const task = await take(undefined, request);
   expect(task).toMatchObject({ id, attempts: 1 });
   await run({ kind: 'done', ...task });
   expect(await run(add)).toMatchObject({ isNew: true });
@@ -192,7 +158,7 @@ test('a late add brings back none of the last 16 tasks with its id, and a new ad
   }
   for (const add of adds.slice(1)) expect(await run(add, nodes[1])).toMatchObject({ isNew: true });
   expect(await take()).toBeUndefined();
-  expect(nodes[0].core.store.get(keyOfTask(adds[0])).bytes.length).toBeLessThan(HEAD_BYTES);
+  expect(nodes[0].core.jobs.logs.get(queue).ledger.get('a').standing.marks).toHaveLength(16);
 });
 
 test("a finished task with its own id costs no more than a deletion after 5 minutes, and doesn't return", async () => {
@@ -202,9 +168,9 @@ test("a finished task with its own id costs no more than a deletion after 5 minu
   await run(add);
   await run({ kind: 'done', ...(await take()) });
   await site.run(290);
-  expect(nodes[0].core.store.get(keyOfTask(add))).toBeDefined();
+  expect(nodes[0].core.jobs.logs.get(queue).ledger.get('a')).toBeDefined();
   await site.run(40);
-  expect(nodes[0].core.store.get(keyOfTask(add))).toBeUndefined();
+  expect(nodes[0].core.jobs.logs.get(queue)?.ledger.get('a')).toBeUndefined();
   expect(Math.max(...bytes())).toBeLessThanOrEqual(300);
   expect(await take()).toBeUndefined();
 });
@@ -233,7 +199,7 @@ test('a running task outlives its TTL, a waiting one is counted as expired, and 
   expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
   await site.run(30);
   expect(nodes.map(({ metrics }) => metrics.value('repram_queue_tasks_expired_total'))).toEqual([1, 1, 1]);
-  await site.run(OUTCOME_S);
+  await site.run(2 * OUTCOME_S);
   expect(nodes.map(({ core }) => core.store.held.bytes)).toEqual([0, 0, 0]);
 });
 
@@ -276,9 +242,10 @@ test('a coordinator that has stalled runs no abandoned call', async () => {
   await site.run(1);
   world.stall(voters[0], 3000);
   const id = newId();
-  const calls = [adding(id, { requestId: id }), taking()].map((call) => voters[2].core.jobs.run(call));
+  const lease = taking();
+  const calls = [adding(id, { requestId: id }), lease].map((call) => voters[2].core.jobs.run(call));
   const [, first] = await site.result(Promise.all(calls));
-  for (const task of [taskIn(first), await take(voters[2])]) await run({ kind: 'done', ...task }, voters[2]);
+  for (const task of [taskIn(first, lease), await take(voters[2])]) await run({ kind: 'done', ...task }, voters[2]);
   await run(adding('last'), voters[2]);
   await site.run(5);
   expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting: 1, running: 0 });
@@ -288,7 +255,9 @@ test('overlapping takes with one lease id get one task, and a delay beyond the T
   const { site, nodes, run } = await cluster(3);
   for (const id of ['a', 'b']) await run(adding(id));
   const call = taking();
-  const tasks = (await site.result(Promise.all(nodes.map(({ core }) => core.jobs.run(call))))).map(taskIn);
+  const tasks = (await site.result(Promise.all(nodes.map(({ core }) => core.jobs.run(call))))).map((outcome) =>
+    taskIn(outcome, call),
+  );
   expect(tasks.map(({ id }) => id)).toEqual(['a', 'a', 'a']);
   expect(await run({ kind: 'retry', ...tasks[0], delayMs: 4_000_000 })).toMatchObject({ isSetAside: true });
 });
@@ -309,7 +278,7 @@ test("an attached node's old copy brings no task back, and is dropped", async ()
   for (const id of ['finished', 'lost']) await run(adding(id));
   await site.put(nodes[0], 'plain');
   await site.run(3);
-  const copy = child.core.store.get(keyOfTask({ queue, id: 'finished' }));
+  const copy = child.core.store.get(headKeyOf(queue));
   const entries = [{ ...copy, bytes: Buffer.from(copy.bytes) }];
   site.cut([2]);
   await site.run(30);
@@ -319,7 +288,7 @@ test("an attached node's old copy brings no task back, and is dropped", async ()
   site.heal();
   await site.run(20);
   expect(site.holders('plain')).toBe('child n1');
-  expect([...child.core.jobs.index.names]).toEqual([]);
+  expect(child.core.jobs.copies.names).toEqual([]);
   expect(child.metrics.value('repram_queue_tasks_expired_total')).toBe(0);
   expect(child.core.store.inventory.root()).toEqual(parent.core.store.inventory.root());
 

@@ -1,18 +1,20 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { NewTask } from '../../src/client/types.js';
-import { type CallOf, FULL, type JobOutcome, OVERLOADED, UNKNOWN } from '../../src/jobs/calls.js';
-import { HOLD_MS } from '../../src/jobs/queues/list-order.js';
+import { type JobOutcome, OVERLOADED, UNKNOWN } from '../../src/jobs/calls.js';
+import { Draft } from '../../src/jobs/log/draft.js';
 import { Queues } from '../../src/jobs/queues/queues.js';
 import { running, SimCluster } from './scenarios/cluster.js';
 import { recovered } from './scenarios/jobs/jobs.js';
 import { Program } from './scenarios/programs/program.js';
 import { finish } from './scenarios/programs/programs.js';
-import { adding, cluster as jobCluster, newId, times } from './world/job-cluster.js';
+import { times } from './world/job-cluster.js';
 import { World } from './world/world.js';
 
 const VALUES = times(8, String);
 const GENERATED: NewTask[] = VALUES.map((value) => ({ value }));
 const NAMED: NewTask[] = VALUES.map((value) => ({ value, id: `a/à ${value}` }));
+/** Needs several segments. */
+const LARGE: NewTask[] = VALUES.map((value) => ({ value: value.padEnd(20_000) }));
 
 /** The producer uses the second of three voters. The worker uses the third. */
 async function setUp() {
@@ -33,24 +35,26 @@ async function setUp() {
     const started: string[] = [];
     while (started.length < count) {
       const task = await worker.take({ wait: 20 });
-      started.push(task.text());
+      started.push(task.text().trimEnd());
       await task.done();
     }
     return started;
   }
   async function list(): Promise<string[]> {
     const listed: string[] = [];
-    for await (const task of worker.listTasks()) listed.push(task.text());
+    for await (const task of worker.listTasks()) listed.push(task.text().trimEnd());
     return listed;
   }
   return { world, cluster, seats, producer, worker, result, work, list };
 }
 
-/** Lets `fail` replace the outcome of each attempt to add a task. */
-function failAdds(fail: (value: string, call: CallOf<'add'>) => JobOutcome | false | undefined): void {
+/** Lets `fail` replace the outcome of each attempt that adds the task, and so of the tasks that share its segment. */
+function failAdds(fail: (value: string) => JobOutcome | false | undefined): void {
   const { run } = Queues.prototype;
   const spy = vi.spyOn(Queues.prototype, 'run').mockImplementation(function (this: Queues, call) {
-    return (call.kind === 'add' && fail(String(Buffer.from(call.data)), call)) || run.call(this, call);
+    const adds = (call.kind === 'list' ? call.calls : [call]).filter(({ kind }) => kind === 'add');
+    const failure = adds.map(({ data }) => fail(String(Buffer.from(data)).trimEnd())).find(Boolean);
+    return failure ? Promise.resolve(failure) : run.call(this, call);
   });
   onTestFinished(() => spy.mockRestore());
 }
@@ -58,6 +62,7 @@ function failAdds(fail: (value: string, call: CallOf<'add'>) => JobOutcome | fal
 describe.each([
   ['generated ids', GENERATED],
   ['own ids', NAMED],
+  ['large tasks', LARGE],
 ])('a list with %s', (_, tasks) => {
   test.each([
     ['the client', OVERLOADED],
@@ -93,21 +98,25 @@ describe.each([
   });
 });
 
-test('a task that is refused for good holds up its queue only for a while', async () => {
-  const { world, producer, result, work } = await setUp();
-  failAdds((value) => value === '0' && FULL);
+test("a task that is refused for good doesn't hold up its queue", async () => {
+  const { world, producer, worker, result, work } = await setUp();
+  const { admits } = Draft.prototype;
+  const spy = vi.spyOn(Draft.prototype, 'admits').mockImplementation(function (this: Draft, bytes, purpose) {
+    return bytes < 20_000 && admits.call(this, bytes, purpose);
+  });
+  onTestFinished(() => spy.mockRestore());
   const startMs = world.elapsedMs;
-  await result(expect(producer.addMany(GENERATED)).rejects.toThrow('1 of 8 tasks were not added'));
+  await result(expect(producer.addMany(GENERATED.with(0, LARGE[0]))).rejects.toThrow('1 of 8 tasks were not added'));
   await result(producer.add('later'));
-  expect(await result(work(8))).toEqual([...VALUES.slice(1), 'later']);
-  expect(world.elapsedMs - startMs).toBeLessThan(HOLD_MS + 2000);
+  expect((await result(worker.take()))?.text()).toBe('1');
+  expect(await result(work(7))).toEqual([...VALUES.slice(2), 'later']);
+  expect(world.elapsedMs - startMs).toBeLessThan(2000);
 });
 
-test("a take that doesn't wait never calls such a queue empty", async () => {
-  const { producer, worker, result } = await setUp();
-  failAdds((value) => value === '0' && FULL);
-  await result(expect(producer.addMany(GENERATED)).rejects.toThrow('1 of 8 tasks were not added'));
-  expect((await result(worker.take()))?.text()).toBe('1');
+test('a list with one delay starts in order', async () => {
+  const { producer, result, work, list } = await setUp();
+  await result(producer.addMany(LARGE.map((task) => ({ ...task, delay: 2 }))));
+  expect([await result(list()), await result(work(8))]).toEqual([VALUES, VALUES]);
 });
 
 test('no task waits for one that is invalid, delayed, a duplicate or done', async () => {
@@ -129,20 +138,4 @@ test('a new task with an id from a list does not move the rest of that list', as
   await result(producer.cancel(NAMED[0].id));
   await result(producer.add('again', { id: NAMED[0].id }));
   expect(await result(list())).toEqual([...VALUES.slice(1), 'again']);
-});
-
-test('a task that is added in the same millisecond stays behind the tasks that have moved', async () => {
-  const { site, nodes, take } = await jobCluster(1);
-  const ids = times(5, newId);
-  const calls = ids.map((id, at) => adding(id, { requestId: id, after: at < 4 ? ids[at - 1] : undefined }));
-  await site.result(Promise.all([1, 2, 3, 0, 4].map((at) => nodes[0].core.jobs.run(calls[at]))));
-  for (const id of ids) expect((await take()).id).toBe(id);
-});
-
-test('tasks that link to each other all run', async () => {
-  const { run, take } = await jobCluster(1);
-  const [a, b] = times(2, newId);
-  await run(adding(a, { requestId: a, after: b }));
-  await run(adding(b, { requestId: b, after: a }));
-  expect([(await take()).id, (await take()).id].sort()).toEqual([a, b]);
 });

@@ -76,7 +76,7 @@ test.each(['stays', 'restarts', 'dies', 'is cut off'])(
         'expired',
         'unmet',
       ]);
-      expect(outcomes[0]).toMatchObject({ attempts: 1, data: { length: 0 } });
+      expect(outcomes[0]).toEqual({ kind: 'task', state: 'done', attempts: 1, mark: expect.any(String) });
     }
     await site.run(10);
     for (const node of others) expect(await outcomesOn(node)).toEqual(ids.map(() => ({ kind: 'unmet' })));
@@ -106,7 +106,7 @@ test('an expired task is counted although its id is reused, and a task whose rec
   await site.run(80);
   site.heal();
   await site.run(120);
-  expect(nodes.map(({ core }) => core.jobs.index.countTasks().total)).toEqual([1, 1, 1]);
+  expect(nodes.map(({ core }) => core.jobs.copies.usage.tasks)).toEqual([1, 1, 1]);
   expect(nodes.map(({ metrics }) => metrics.value('repram_queue_tasks_expired_total'))).toEqual([1, 1, 1]);
 });
 

@@ -9,8 +9,9 @@ async function queueOf(ids, maxAttempts) {
   /** Starts a new worker, which dies if `dies` says so. Returns the ids of the tasks that it got at once. */
   const work = async (dies) => {
     const worker = newId();
-    const takes = times(SLOTS, () => nodes[0].core.jobs.run(taking(2, `${worker}--${newId()}`)));
-    const tasks = (await site.result(Promise.all(takes))).map(taskIn).filter(Boolean);
+    const calls = times(SLOTS, () => taking(2, `${worker}--${newId()}`));
+    const takes = calls.map(async (call) => taskIn(await nodes[0].core.jobs.run(call), call));
+    const tasks = (await site.result(Promise.all(takes))).filter(Boolean);
     if (!tasks.some(dies)) for (const { id, leaseId } of tasks) await run({ kind: 'done', queue, id, leaseId });
     await site.run(3);
     return tasks.map(({ id }) => id);

@@ -1,4 +1,4 @@
-import type { Entry } from '../../basics/entry.js';
+import { NO_BYTES } from '../../basics/entry.js';
 import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
 import {
   type AsideTask,
@@ -9,7 +9,6 @@ import {
   type OutcomeOf,
   type QueueStats,
 } from '../../jobs/calls.js';
-import { decodeTask, nameOfTask, type Task } from '../../jobs/queues/task.js';
 import { OVER_SHARE_TEXT, retryAfterOf, undecidedCode } from '../../network/http/conditions.js';
 import { LATE_TEXT } from '../../network/http/deadlines.js';
 import { valueJson } from './inline-values.js';
@@ -37,6 +36,7 @@ export function refusal(code: RefusalCode, text: string): JobAnswer {
 const LOST = {
   ended: refusal('lease_lost', 'Nothing was changed: the lease has ended, so another worker may get the task'),
   cancelled: refusal('task_cancelled', 'Nothing was changed: the task was cancelled'),
+  requeued: refusal('task_requeued', 'Nothing was changed: the task was requeued, so another worker may get it'),
   time_limit: refusal('time_limit_passed', 'Nothing was changed: the attempt has passed its time limit'),
 } as const;
 
@@ -78,31 +78,22 @@ function secondsOf(ms: number): number {
   return Math.floor(ms / 1000);
 }
 
-function leaseOf({ dueMs }: Task, { createdMs }: Entry): number {
-  return secondsOf(dueMs - createdMs);
+export function leaseSecondsOf({ leaseMs }: OutcomeOf<'leased'>): number {
+  return secondsOf(leaseMs);
 }
 
-/** @param entry what a renewal wrote */
-export function leaseJson(entry: Entry | undefined): { readonly lease: number } | undefined {
-  const task = decodeTask(entry);
-  return entry && task && { lease: leaseOf(task, entry) };
-}
-
-/** @param entry what a take wrote */
-export function taskJson(entry: Entry | undefined, waitedMs: number): TakenTaskJson | undefined {
-  const [task, name] = [decodeTask(entry), entry && nameOfTask(entry.key)];
-  if (entry === undefined || task === undefined || name === undefined) return undefined;
+export function taskJson(task: OutcomeOf<'leased'>, leaseId: string, waitedMs: number): TakenTaskJson {
   return {
-    id: name.id,
+    id: task.id,
     attempts: task.attempts,
     max_attempts: task.maxAttempts,
-    lease_id: task.leaseId,
-    lease: leaseOf(task, entry),
+    lease_id: leaseId,
+    lease: leaseSecondsOf(task),
     waited_ms: waitedMs,
-    fence: entry.version.ms,
+    fence: task.fence,
     result_ttl: task.resultSeconds || undefined,
     time_limit: task.limitSeconds || undefined,
-    ...valueJson(task.data),
+    ...valueJson(task.data ?? NO_BYTES),
   };
 }
 

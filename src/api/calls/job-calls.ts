@@ -17,8 +17,7 @@ import {
   REFUSALS,
   UNKNOWN,
 } from '../../jobs/calls.js';
-import { linkTo } from '../../jobs/queues/list-order.js';
-import { decodeTask, type TaskName } from '../../jobs/queues/task.js';
+import type { TaskName } from '../../jobs/tasks/task.js';
 import type { Taken } from '../../jobs/waiting/takes.js';
 import type { Permission } from '../../network/http/client-tokens.js';
 import { REUSED_TEXT } from '../../network/http/conditions.js';
@@ -30,7 +29,7 @@ import {
   FAILURE_TEXTS,
   failure,
   type JobAnswer,
-  leaseJson,
+  leaseSecondsOf,
   listedJson,
   refusal,
   returnAnswer,
@@ -55,16 +54,10 @@ export interface JobContext {
   readonly ttlSeconds: number;
   /** The end of the request's deadline. */
   readonly untilMs: number | undefined;
-  /** The start of that deadline. */
-  readonly fromMs: number | undefined;
-  readonly clusterMs: number;
   readonly requestId: RequestId | undefined;
-  /** Shared by the tasks of a list: a link to the last task that was added with each delay. */
-  readonly lastInList: Map<number, string> | undefined;
+  /** The adds, takes and dones that one request starts at once share a segment. */
   run(call: JobCall): Promise<JobOutcome>;
   take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
-  /** Whether this node knows of a waiting task. */
-  hasTasks(queue: string): boolean;
   /** Returns whether the caller has its turn, or why it can't wait here. */
   waitForTurn(key: string, requestId: string, waitMs: number, waitedMs: number): Promise<boolean | string>;
   waitForEnd(name: TaskName, waitMs: number): Promise<JobOutcome>;
@@ -176,24 +169,17 @@ async function keepLease(
   const leastSeconds = Math.min(TTL_RULES.lease.defaultSeconds, context.ttlRange.maxSeconds);
   const leaseSeconds = Math.max(leastSeconds, context.ttlSeconds);
   const outcome = await context.run({ ...call, kind: 'renew', leaseSeconds, isFinished: true });
-  const renewed = leaseJson(outcome.entry);
-  if (renewed === undefined) return failure(outcome);
+  if (outcome.kind !== 'leased') return failure(outcome);
   // Nobody has asked for the result.
-  if (decodeTask(outcome.entry)?.resultSeconds === 0) return finish(call, { ...context, data: new Uint8Array(0) });
+  if (outcome.resultSeconds === 0) return finish(call, { ...context, data: new Uint8Array(0) });
   const why = isOverShare ? 'your address has used its share of the storage' : 'the nodes are full';
-  const advice = `You keep the task for ${renewed.lease} more seconds. Repeat this call until it succeeds`;
+  const advice = `You keep the task for ${leaseSecondsOf(outcome)} more seconds. Repeat this call until it succeeds`;
   return { ...refusal('no_room_for_result', `No room for the result yet: ${why}. ${advice}`), retryAfter: 1 };
 }
 
 function longDelay(ttlSeconds: number, { maxSeconds }: TtlRange): JobAnswer {
   const fault = `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds`;
   return refusal('invalid_request', ttlSeconds === maxSeconds ? `${fault}, which is the node's --max-ttl` : fault);
-}
-
-/** Only a first attempt may skip the vote. If the client has chosen the id, a proxy may send that attempt twice. */
-function draftMsOf({ request_id, first }: Partial<Arguments>, { fromMs, clusterMs }: JobContext): number | undefined {
-  if (request_id === undefined) return clusterMs;
-  return first === 'true' ? fromMs : undefined;
 }
 
 /** Fills one page from each prefix in turn. */
@@ -259,7 +245,7 @@ const SINGLE_CALLS = {
     ttl: TTL_RULES.task,
     takesData: true,
     async run(args, context) {
-      const { run, data, ttlSeconds, ttlRange, untilMs, requestId: given, lastInList } = context;
+      const { run, data, ttlSeconds, ttlRange, untilMs, requestId: given } = context;
       if (data === undefined) return refusal('too_large', TOO_LARGE);
       const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
       const { id, requestId, isOnce } = idsOfAdd(args, data, given);
@@ -269,8 +255,6 @@ const SINGLE_CALLS = {
       const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
       if (!limit.ok) return invalid(limit);
       const [resultSeconds, limitSeconds] = [result.value || undefined, limit.value || undefined];
-      const after = lastInList?.get(delayMs);
-      lastInList?.set(delayMs, linkTo(id, requestId));
       const outcome = await run({
         kind: 'add',
         queue,
@@ -284,8 +268,6 @@ const SINGLE_CALLS = {
         resultSeconds,
         limitSeconds,
         untilMs,
-        draftMs: id === requestId ? draftMsOf(args, context) : undefined,
-        after,
       });
       if (outcome.kind !== 'added') return failure(outcome, unknownText(`request_id=${requestId}`, given));
       if (isOnce && !outcome.isNew) return REUSED;
@@ -299,13 +281,13 @@ const SINGLE_CALLS = {
     needs: ['queue'],
     takes: ['wait', 'lease_id', 'worker'],
     ttl: TTL_RULES.lease,
-    async run({ queue, wait = 0, lease_id: ownId, worker }, { take, hasTasks, ttlSeconds, untilMs, requestId }) {
+    async run({ queue, wait = 0, lease_id: ownId, worker }, { take, ttlSeconds, untilMs, requestId }) {
       const leaseId = ownId ?? queueIdOf(requestId);
       const call = { kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds, untilMs, worker } as const;
       const { outcome, waitedMs, mustAskAgain } = await take(call, wait);
-      const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
-      if (task === undefined) return failure(outcome, unknownText(`lease_id=${leaseId}`, requestId));
-      return success({ task, more: task === null ? mustAskAgain : hasTasks(queue) });
+      if (outcome.kind === 'empty') return success({ task: null, more: mustAskAgain });
+      if (outcome.kind !== 'leased') return failure(outcome, unknownText(`lease_id=${leaseId}`, requestId));
+      return success({ task: taskJson(outcome, leaseId, waitedMs), more: outcome.hasMore });
     },
   }),
   renew: route('POST', `${QUEUE}/renew`, {
@@ -315,8 +297,7 @@ const SINGLE_CALLS = {
     ttl: TTL_RULES.lease,
     async run({ queue, id, lease_id: leaseId }, { run, ttlSeconds }) {
       const outcome = await run({ kind: 'renew', queue, id, leaseId, leaseSeconds: ttlSeconds });
-      const lease = leaseJson(outcome.entry);
-      return lease === undefined ? failure(outcome) : success(lease);
+      return outcome.kind === 'leased' ? success({ lease: leaseSecondsOf(outcome) }) : failure(outcome);
     },
   }),
   done: route('POST', `${QUEUE}/done`, {
@@ -330,12 +311,12 @@ const SINGLE_CALLS = {
       if (next === leaseId) return refusal('invalid_request', 'Invalid next: must be a new lease id');
       const finishing = finish({ kind: 'done', queue, id, leaseId }, context);
       if (next === undefined) return (await finishing) ?? success({ done: true });
-      const { outcome } = await context.take(
-        { kind: 'take', queue, leaseId: next, leaseSeconds: context.ttlSeconds, untilMs: context.untilMs, worker },
-        0,
-      );
-      const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, 0);
-      return (await finishing) ?? success({ done: true, task, more: task ? context.hasTasks(queue) : undefined });
+      const { run, ttlSeconds: leaseSeconds, untilMs } = context;
+      const outcome = await run({ kind: 'take', queue, leaseId: next, leaseSeconds, untilMs, worker });
+      const refused = await finishing;
+      if (refused !== undefined) return refused;
+      if (outcome.kind !== 'leased') return success({ done: true, task: outcome.kind === 'empty' ? null : undefined });
+      return success({ done: true, task: taskJson(outcome, next, 0), more: outcome.hasMore });
     },
   }),
   retry: route('POST', `${QUEUE}/retry`, {
@@ -386,8 +367,9 @@ const SINGLE_CALLS = {
     async run({ queue, id, attempt_id: attemptId }, { run, untilMs, ttlRange }) {
       const ttlSeconds = Math.min(REQUEUED_TTL_S, ttlRange.maxSeconds);
       const outcome = await run({ kind: 'requeue', queue, id, attemptId, ttlSeconds, untilMs });
-      const requeued = outcome.kind === 'ok';
-      return requeued || outcome.kind === 'unmet' ? success({ requeued }) : failure(outcome);
+      if (outcome.kind === 'ok') return success({ requeued: true, was_requeued: true });
+      if (outcome.kind !== 'unmet') return failure(outcome);
+      return success({ requeued: false, was_requeued: outcome.why && outcome.why === 'requeued' });
     },
   }),
   task: route('GET', `${QUEUE}/task`, {
@@ -434,7 +416,11 @@ const SINGLE_CALLS = {
       if (cursor !== undefined && !isQueueName(cursor)) return BAD_CURSOR;
       const outcome = await queuesUnder(scope.within('queue-prefix', prefix), cursor, run);
       if (outcome.kind !== 'queues') return failure(outcome);
-      const queues = outcome.queues.map((each) => ({ ...statsJson(each.name, each), data_bytes: each.dataBytes }));
+      const queues = outcome.queues.map((each) => ({
+        ...statsJson(each.name, each),
+        data_bytes: each.dataBytes,
+        bytes: each.bytes,
+      }));
       return success({ queues, next_cursor: outcome.cursor });
     },
   }),

@@ -80,11 +80,7 @@ export const PARAMETERS = {
   queue: text('The queue.', '1 to 128 of A-Z a-z 0-9 _ . : - that start with a letter, a digit or _', isQueueName),
   id: text('The task.', `1 to ${MAX_ID_BYTES} bytes of UTF-8 without control characters`, isTaskId),
   request_id: text('Makes it safe to repeat the call. Use a new one for each call.', RANDOM_FORM, isRandomId),
-  first: text(
-    'Says that `request_id` has never been sent before. With a deadline, such a task needs no vote. Never set it on a repeat.',
-    'true or false',
-    isBoolean,
-  ),
+  first: text('Has no effect. Clients of 0.10.0 send it.', 'true or false', isBoolean),
   ttl: lifetime(
     'How long the task can be taken, including any delay. The default starts after the delay.',
     TTL_RULES.task,
@@ -153,12 +149,13 @@ export function parseArguments(
 type Field = readonly [name: string, value: string | undefined];
 
 export function parseFields({ needs, takes }: Signature, fields: readonly Field[]): Parsed<Partial<Arguments>> {
-  const names = [...needs, ...takes];
   const values: Partial<Record<ParameterName, unknown>> = {};
   for (const [given, value] of fields) {
-    const name = names.find((known) => known === given);
-    if (name === undefined)
+    const name = given as ParameterName;
+    if (!takes.includes(name) && !needs.some((needed) => needed === name)) {
+      const names = [...needs, ...takes];
       return refuse(`Unknown parameter ${quoted(given)}: this call takes ${listed(names, names.length)}`);
+    }
     if (values[name] !== undefined) return refuse(`Invalid ${name}: must be given only once`);
     if (value === undefined) return refuse(`Invalid ${name}: must be percent-encoded UTF-8`);
     values[name] = PARAMETERS[name].parse(value);

@@ -88,6 +88,7 @@ export type QueueStatsJson = Infer<typeof queueStats>;
 
 const listedQueue = queueStats.extend({
   data_bytes: whole.describe("Total size of the tasks' data."),
+  bytes: whole.optional().describe('What the queue counts towards the storage cap. Voters of 0.10.0 leave it out.'),
 });
 
 const added = object({

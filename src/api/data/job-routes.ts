@@ -3,8 +3,9 @@ import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import type { RefusalCode } from '../../client/error-codes.js';
 import type { Scope } from '../../config/scope.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
+import { inLists } from '../../jobs/call-lists.js';
 import { type CallOf, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../jobs/calls.js';
-import type { TaskName } from '../../jobs/queues/task.js';
+import type { TaskName } from '../../jobs/tasks/task.js';
 import type { Waiting } from '../../jobs/waiting/outcomes.js';
 import type { Taken } from '../../jobs/waiting/takes.js';
 import { type Attempt, parseAttempt } from '../../network/http/attempts.js';
@@ -54,7 +55,7 @@ interface CallInput {
   readonly args: Partial<Arguments>;
   readonly data: Uint8Array | undefined;
   readonly requestId: RequestId | undefined;
-  readonly lastInList?: JobContext['lastInList'];
+  readonly run: JobContext['run'];
 }
 
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
@@ -119,16 +120,27 @@ export class JobRoutes {
     const ttl = this.#ttlOf(call, args.value, ttlHeader);
     if (!ttl.ok) return this.#invalid(ttl.detail, ttl.code);
     if (call.isChange && isMissed(request.deadline, this.#core.clock)) return failure(LATE);
-    const [given, requestId] = [args.value, request.requestId ?? readRequestId(args.value.request)];
     this.#parts.writes.begin();
     try {
-      if (call.each !== undefined) return await this.#runMany(call.each, { args: given, data, requestId }, request);
-      const answer = await this.#run(call, { args: given, data, requestId }, ttl.value, request);
-      const isLock = answer.code === 'not_a_number' && this.#core.cluster.calls.storesLock(given.key ?? '');
-      return isLock ? refusal('key_is_lock', LOCK_TEXT) : answer;
+      return await this.#start(call, args.value, data, ttl.value, request);
     } finally {
       this.#parts.writes.end();
     }
+  }
+
+  async #start(
+    call: JobRoute,
+    args: Partial<Arguments>,
+    data: Uint8Array | undefined,
+    ttlSeconds: number,
+    request: JobRequest,
+  ): Promise<JobAnswer> {
+    const requestId = request.requestId ?? readRequestId(args.request);
+    const input = { args, data, requestId, run: this.#runnerOf(request, call.each !== undefined || 'next' in args) };
+    if (call.each !== undefined) return this.#runMany(call.each, input, request);
+    const answer = await this.#run(call, input, ttlSeconds, request);
+    const isLock = answer.code === 'not_a_number' && this.#core.cluster.calls.storesLock(args.key ?? '');
+    return isLock ? refusal('key_is_lock', LOCK_TEXT) : answer;
   }
 
   #invalid(detail = 'Invalid request', code: RefusalCode = 'invalid_request'): JobAnswer {
@@ -137,15 +149,15 @@ export class JobRoutes {
   }
 
   /** Each task also counts as a call of its own, so that the metrics don't depend on how clients group their calls. */
-  #runMany(each: SingleRoute, { args, data, requestId }: CallInput, request: JobRequest): Promise<JobAnswer> {
-    const [startedMs, lastInList] = [awakeMs(), new Map<number, string>()];
-    const run = (task: CallInput): JobAnswer | Promise<JobAnswer> => {
+  #runMany(each: SingleRoute, { args, data, requestId, run }: CallInput, request: JobRequest): Promise<JobAnswer> {
+    const startedMs = awakeMs();
+    const runTask = (task: CallInput): JobAnswer | Promise<JobAnswer> => {
       const ttl = this.#ttlOf(each, task.args, request.ttlHeader ?? '');
       return ttl.ok ? this.#run(each, task, ttl.value, request) : this.#invalid(ttl.detail, ttl.code);
     };
     return runMany(each, args, data, async (task, at) => {
       const answer = task.ok
-        ? await run({ args: task.value.args, data: task.value.data, requestId: idInList(requestId, at), lastInList })
+        ? await runTask({ args: task.value.args, data: task.value.data, requestId: idInList(requestId, at), run })
         : this.#invalid(task.detail);
       this.#parts.counts.count(each, answer.status, startedMs);
       return answer;
@@ -153,30 +165,25 @@ export class JobRoutes {
   }
 
   #run(call: SingleRoute, input: CallInput, ttlSeconds: number, request: JobRequest): Promise<JobAnswer> {
-    const { clock, jobs, store } = this.#core;
     return call.run(input.args, {
       data: input.data,
       scope: request.scope,
       ttlSeconds,
       ttlRange: this.#core.ttl,
       untilMs: request.deadline?.untilMs,
-      fromMs: request.deadline?.fromMs,
-      clusterMs: clock.clusterMs(),
       requestId: input.requestId,
-      lastInList: input.lastInList,
-      run: (job) => jobs.run(job, store.hasFairShare ? request.address : undefined),
+      run: input.run,
       take: (taking, waitMs) => this.#take(taking, waitMs, request),
       waitForEnd: (name, waitMs) => this.#waitForEnd(name, waitMs, request),
-      hasTasks: this.#hasTasks,
       waitForTurn: (...turn) => this.#waitForTurn(request, ...turn),
     });
   }
 
-  /** If a node that lacks tasks said no, its workers would take one task at a time. */
-  readonly #hasTasks = (queue: string): boolean => {
-    const { index } = this.#core.jobs;
-    return index.isPartial || (index.queue(queue)?.waiting ?? 0) > 0;
-  };
+  #runnerOf({ address, deadline }: JobRequest, hasList: boolean): JobContext['run'] {
+    const { jobs, store } = this.#core;
+    const run: JobContext['run'] = (job) => jobs.run(job, store.hasFairShare ? address : undefined);
+    return hasList ? inLists(run, deadline?.untilMs) : run;
+  }
 
   /** The default TTL starts after any delay. */
   #ttlOf({ ttl }: JobRoute, args: Partial<Arguments>, header: string): Checked<number> {

@@ -32,7 +32,7 @@ export class PageRoutes {
   constructor(parts: OverviewParts) {
     this.#parts = parts;
     this.#overview = new ClusterOverview(parts);
-    this.#backlogs = new Backlogs(parts.core.clock, parts.core.jobs.index);
+    this.#backlogs = new Backlogs(parts.core.clock, parts.core.jobs.copies);
     if (!parts.config.noPage) parts.core.store.observeReserved(this.#backlogs);
   }
 

@@ -290,6 +290,8 @@ export class SessionCalls {
       const { status, code, retryAfter } = answer;
       const result = refusal ?? { id, status, code, body: Buffer.from(answer.body), retryAfter };
       session.end(call.operation, result, request.hasWaited ? UNTIMED : startedMs);
+      // After a change of a key, its commit should leave first, so that the client's next read finds it on any node.
+      if (declared.names === 'queue') session.hurry();
     } catch (error) {
       session.end(call.operation, this.#failed(call, error), UNTIMED);
     }

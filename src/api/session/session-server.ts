@@ -5,7 +5,7 @@ import { clientAddress, type RequestAdmission } from '../../network/http/request
 import { type Opened, WebSocketEndpoint } from '../../network/transport/websocket-endpoint.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import { counters, type Ports } from '../../ports/ports.js';
-import { awakeMs, setImmediate } from '../../runtime/real-time.js';
+import { awakeMs, queueMicrotask, setImmediate } from '../../runtime/real-time.js';
 import { type CallParts, SessionCalls } from './calls.js';
 import type { CallAnswer, DecodedCall, EncodingClock } from './frames.js';
 import { MAX_UNREAD_BYTES, Session, type SessionOwner } from './session.js';
@@ -104,6 +104,10 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   answered(session: Session): void {
     this.#answered.push(session);
     if (this.#answered.length === 1) setImmediate(this.#flush);
+  }
+
+  hurry(): void {
+    if (this.#answered.length === 1) queueMicrotask(this.#flush);
   }
 
   count(operation: number, { status, outcome }: CallAnswer, startedMs: number): void {

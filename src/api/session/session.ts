@@ -5,7 +5,7 @@ import { awakeMs } from '../../runtime/real-time.js';
 import { CLOSE } from '../../tree/ports.js';
 import type { RequestId } from '../../wire/request-id.js';
 import { type CallAnswer, CallReader, type DecodedCall, type EncodingClock, encodeAnswers } from './frames.js';
-import type { SessionLine } from './session-line.js';
+import { type SessionLine, SocketLine } from './session-line.js';
 
 /** Maximum number of calls in progress per session. Further calls are read as earlier ones finish. */
 export const MAX_CALLS = 1024;
@@ -32,6 +32,8 @@ export interface SessionOwner {
   make(session: Session, call: DecodedCall): void;
   /** Schedules the session to be flushed at the end of this event loop turn. */
   answered(session: Session): void;
+  /** Flushes the session at the end of this tick instead, unless other sessions are waiting too. */
+  hurry(): void;
   /** Counts a call by its outcome, and times it. */
   count(operation: number, answer: CallAnswer, startedMs: number): void;
   /** Counts a protocol violation. */
@@ -123,6 +125,14 @@ export class Session {
     if (this.#answers.length === 0) this.#owner.answered(this);
     this.#answers.push(answer);
     this.#answerBytes += answer.body?.byteLength ?? 0;
+  }
+
+  /**
+   * Sends the responses promptly if no other call could share their message. A client in this process must wait for the
+   * end of the turn, or its calls would starve the event loop.
+   */
+  hurry(): void {
+    if (this.#underWay === 0 && this.#line instanceof SocketLine) this.#owner.hurry();
   }
 
   /** Sends the queued responses. */

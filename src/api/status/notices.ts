@@ -103,7 +103,7 @@ export const WARNINGS = {
     description: 'Present for a day after tasks expired before a worker finished them. Sent only with `verbose`.',
     schema: ({ object, list, text }) =>
       object({ detail: text, queues: list(text).describe("Up to 100 of their queues, within the token's scope.") }),
-    value: ({ core, view }) => view && expiredNotice(core.jobs.expired, view.scope),
+    value: ({ core, view }) => view && expiredNotice(core.jobs.copies, view.scope),
   }),
   low_replication: field({
     role: 'member',

@@ -108,14 +108,14 @@ export class ClusterOverview {
     };
   }
 
-  /** Reads this node's own index, so it works without a majority. Sorts only the listed queues, to stay cheap. */
+  /** Reads this node's own copies, so it works without a majority. Sorts only the listed queues, to stay cheap. */
   #queues(scope: Scope): Pick<Overview, 'queues' | 'queues_total'> {
-    const { index, expired, queues } = this.#parts.core.jobs;
-    const names = [...new Set([...index.names, ...expired.namesFrom('')])].filter((name) =>
+    const { copies } = this.#parts.core.jobs;
+    const names = [...new Set([...copies.names, ...copies.namesWithExpired])].filter((name) =>
       scope.allows('queue', name),
     );
     const listed = names.slice(0, MAX_QUEUES).sort();
-    return { queues: listed.map((name) => statsJson(name, queues.stats(name))), queues_total: names.length };
+    return { queues: listed.map((name) => statsJson(name, copies.stats(name))), queues_total: names.length };
   }
 
   #own(): OverviewNode {

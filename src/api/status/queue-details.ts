@@ -8,12 +8,12 @@ const MAX_TASKS = 20;
 const PREVIEW_BYTES = 256;
 
 /** Describes this node's copy of a queue, so it works without a majority. */
-export function queueDetails({ index, queues }: Jobs, backlogs: Backlogs, name: string): OverviewQueue {
+export function queueDetails({ copies }: Jobs, backlogs: Backlogs, name: string): OverviewQueue {
   const list = (state: 'running' | 'aside'): OverviewTask[] => {
     const tasks: OverviewTask[] = [];
     let cursor: string | undefined;
     do {
-      const page = queues.page({ queue: name, state, cursor, size: MAX_TASKS - tasks.length });
+      const page = copies.page(name, { state, cursor, size: MAX_TASKS - tasks.length });
       for (const task of page.tasks)
         tasks.push({ ...asideJson({ ...task, data: startOf(task.data) }), size: task.data.byteLength });
       cursor = page.cursor;
@@ -21,8 +21,8 @@ export function queueDetails({ index, queues }: Jobs, backlogs: Backlogs, name: 
     return tasks;
   };
   return {
-    stats: statsJson(name, queues.stats(name)),
-    backlog: [...backlogs.of(name), index.queue(name)?.waiting ?? 0],
+    stats: statsJson(name, copies.stats(name)),
+    backlog: [...backlogs.of(name), copies.waitingIn(name)],
     backlog_step: BACKLOG_STEP_S,
     running: list('running'),
     set_aside: list('aside'),

@@ -1,5 +1,6 @@
 import type { Scope } from '../../config/scope.js';
-import type { IndexStats, TaskIndex } from '../../jobs/queues/task-index.js';
+import type { QueueCopies } from '../../jobs/queues/queue-copies.js';
+import type { IndexStats } from '../../jobs/tasks/queue-index.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import type { Core } from '../parts/core.js';
 
@@ -18,7 +19,7 @@ const STATES = { waiting: 'waiting', running: 'running', delayed: 'delayed', set
  */
 export function registerQueueGauges(metrics: PrometheusMetrics, core: Core, mayName: () => boolean): void {
   const read = (): readonly LabelledStats[] =>
-    core.state.now.isCutOff ? [] : statsByLabel(core.jobs.index, mayName() ? MAX_QUEUES : 0);
+    core.state.now.isCutOff ? [] : statsByLabel(core.jobs.copies, mayName() ? MAX_QUEUES : 0);
   metrics.gauges('repram_queue_tasks', "Tasks in this node's copy of each queue, by state.", ['queue', 'state'], () =>
     read().flatMap(([queue, stats]) =>
       Object.entries(STATES).map(([state, field]) => ({ labels: { queue, state }, value: stats[field] })),
@@ -39,12 +40,12 @@ export function metricsFor(scope: Scope, text: string): string {
 type LabelledStats = readonly [label: string, stats: IndexStats];
 
 /** Names the queues that have had tasks the longest, so a queue keeps its label. The rest still count for alerts. */
-function statsByLabel(index: TaskIndex, maxNames: number): readonly LabelledStats[] {
+function statsByLabel(copies: QueueCopies, maxNames: number): readonly LabelledStats[] {
   const named: LabelledStats[] = [];
   const others = { waiting: 0, running: 0, delayed: 0, aside: 0, oldestMs: 0 };
   const fields = Object.values(STATES);
-  for (const name of index.names) {
-    const stats = index.stats(name);
+  for (const name of copies.names) {
+    const stats = copies.counts(name);
     if (named.length < maxNames) {
       named.push([name, stats]);
     } else {

@@ -11,18 +11,21 @@ const MIN_SHARE = 0.01;
 export function usageOf({
   store,
   cluster,
-  jobs: { index },
+  jobs: { copies },
 }: Pick<DataPlane, 'store' | 'cluster' | 'jobs'>): Infer<typeof parts.usage> {
   const { values, tasks, finishedTasks, deletions } = store.bytesByKind;
   const { held } = store;
+  const { besideBytes, finishedBytes, tasks: total, longest } = copies.usage;
+  // A log only estimates the size of its entries.
+  const all = tasks + besideBytes;
+  const finished = total === 0 && finishedBytes > 0 ? all : Math.min(finishedBytes, all);
   const bytes = {
     values,
-    tasks: tasks + index.bytes,
-    finished_tasks: finishedTasks,
+    tasks: all - finished,
+    finished_tasks: finishedTasks + finished,
     deletions,
-    votes: held.bytes - values - tasks - index.bytes - finishedTasks - deletions,
+    votes: held.bytes - values - tasks - besideBytes - finishedTasks - deletions,
   };
-  const { total, longest } = index.countTasks();
   const place = longest ? `, ${longest.tasks === total ? 'all' : longest.tasks} in queue ${longest.name}` : '';
   const sizes: readonly (readonly [size: number, what: string])[] = [
     [bytes.values, counted(held.values, 'key')],

@@ -12,9 +12,6 @@ import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 import { withProgressLine } from './progress-line.js';
 
-/** Roughly what a task counts towards the storage cap besides its data, in the store and in the queue's index. */
-const TASK_OVERHEAD_BYTES = 1024;
-
 export interface DuFlags extends ClientFlags {
   readonly limit: number;
   readonly separators: string;
@@ -122,7 +119,7 @@ async function rankQueues(io: CliIo, client: Client, prefix: string, ranking: Ra
       ranking.add({
         kind: 'queue',
         name: queue.name,
-        bytes: count * TASK_OVERHEAD_BYTES + (queue.data_bytes ?? 0),
+        bytes: queue.bytes ?? queue.data_bytes ?? 0,
         count,
       });
     }

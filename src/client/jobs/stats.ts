@@ -9,6 +9,7 @@ export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running
   readonly oldest_age: number | null;
   /** Only in listings. */
   readonly data_bytes?: number;
+  readonly bytes?: number;
 }
 
 export function statsOf(stats: StatsJson): QueueStats {

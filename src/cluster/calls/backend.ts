@@ -36,7 +36,7 @@ export interface Backend {
   /** What to tell a client whose lookup has failed. */
   readonly whyUnsure: string;
   /** Runs calls on counters and queues. Without it, this node asks a coordinator itself. */
-  readonly parent?: Pick<Uplink, 'job' | 'parentShare'>;
+  readonly parent?: Pick<Uplink, 'job' | 'parentProtocol' | 'parentShare'>;
 }
 
 /** The role can change while a call waits, so read `backend` again after every wait. */

@@ -2,6 +2,7 @@ import type { Entry } from '../../basics/entry.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { within } from '../../ports/timers.js';
+import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import type { ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import { compareLists } from '../../wire/voter-list.js';
 import {
@@ -104,8 +105,23 @@ export class Acceptor {
       voterTable.doubts.add(members.get(request.from));
       return { op: 'vote', ...(list && { list }) };
     }
-    const results = this.#vote(request.steps, transitMs);
+    const isOlder = members.get(request.from)?.protocol === PREVIOUS_PROTOCOL;
+    const results = isOlder ? this.#voteForOlder(request.steps, transitMs) : this.#vote(request.steps, transitMs);
     return results instanceof Promise ? results.then(this.#reply) : this.#reply(results);
+  }
+
+  /** Only for 0.10.0. After `full`, such a node takes its call to the next voter. */
+  #voteForOlder(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {
+    const isClosed = steps.map(({ kind, key }) => kind !== 'commit' && this.#registers.guard?.isClosedToOlder(key));
+    const complete = (results: Results): Results => {
+      const others = results?.values();
+      return others && isClosed.map((is) => (is ? { kind: 'full' } : (others.next().value as StepResult)));
+    };
+    const results = this.#vote(
+      steps.filter((_, at) => !isClosed[at]),
+      transitMs,
+    );
+    return results instanceof Promise ? results.then(complete) : complete(results);
   }
 
   readonly #reply = (results: Results): ReplicaReply<'vote'> => {

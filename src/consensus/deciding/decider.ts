@@ -135,7 +135,7 @@ export class Decider {
     const present = presentOf(this.#ports, key, newest, proposal);
     if (present === 'no-bytes') return undefined;
     const receipts = new Receipts(decided, this.#ports.clock.clusterMs());
-    if (proposal.plan(present, newest !== undefined, 0, receipts) !== 'keep' || receipts.hasFound) return undefined;
+    if (proposal.plan(present, 0, receipts) !== 'keep' || receipts.hasFound) return undefined;
     return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided), receipts };
   }
 

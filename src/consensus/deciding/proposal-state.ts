@@ -184,7 +184,7 @@ export class ProposalState {
     // decline an offer that lacks its history.
     if (present === 'no-bytes') return undefined;
     const receipts = new Receipts(last, clock.clusterMs());
-    const plan = this.#proposal.plan(present, newest !== undefined, 0, receipts);
+    const plan = this.#proposal.plan(present, 0, receipts);
     if (!this.#isChange(plan, present !== undefined)) return undefined;
     const offersLock = plan !== 'nothing' && plan.isLock === true;
     if (offersLock && this.#voterCount > MAX_VOTERS_FOR_LOCK_OFFERS) return undefined;
@@ -335,9 +335,8 @@ export class ProposalState {
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
     if (present === 'no-bytes') return this.#askForValue();
     const receipts = new Receipts(decided, this.#ports.clock.clusterMs(), this.#lossMs);
-    const plan = this.#obstacle
-      ? 'keep'
-      : this.#proposal.plan(present, newest !== undefined, this.#blockedMs, receipts);
+    const isOpen = newest === decided && !state.isAgreed;
+    const plan = this.#obstacle ? 'keep' : this.#proposal.plan(present, this.#blockedMs, receipts, isOpen);
     const heldMs = replacedLockMs(decided, newest, nowMs);
     if (this.#isChange(plan, present !== undefined || heldMs > 0)) {
       this.#obstacle = this.#obstacleToChange(heldMs);
@@ -494,11 +493,12 @@ export class ProposalState {
   }
 
   async #change(ballot: Ballot, change: Change): Promise<ProposalResult | Again> {
-    const { newest, present, receipts } = change;
+    const { newest, present, plan, receipts } = change;
     if (!this.#mayFollow(ballot, newest)) return 'at-once';
     const step = this.#acceptStep(ballot, change);
     const { decided, keepsExpiry } = step;
-    if (this.#mayMissClaim && holdLeftMs(decided, this.#ports.clock.nowMs()) > 0) return this.#withoutBlocked();
+    const grantsHold = plan !== 'nothing' && !plan.keepsHold && holdLeftMs(decided, this.#ports.clock.nowMs()) > 0;
+    if (this.#mayMissClaim && grantsHold) return this.#withoutBlocked();
     if (this.#isTooLong(step)) {
       this.#obstacle = { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
       return this.isOpen ? 'at-once' : this.#obstacle;

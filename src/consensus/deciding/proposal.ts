@@ -16,11 +16,11 @@ export interface Proposal {
    * Chooses what replaces the current value: a new value, `nothing` to delete it, or `keep` to leave it unchanged.
    *
    * @param present its `bytes` are empty, unless `readsValue` is set or an upstream node wrote the value
-   * @param wasUsed whether the voters know of any version of the key, even a deleted one
    * @param heldMs how long somebody may still hold the key through a value that the voters have lost
    * @param receipts the results of recent calls. A plan may add to them, and they are decided with its value
+   * @param isOpen true if `present` may not be decided yet. It is once this proposal has kept or replaced it
    */
-  plan(present: Present, wasUsed?: boolean, heldMs?: number, receipts?: Receipts): ProposedValue;
+  plan(present: Present, heldMs?: number, receipts?: Receipts, isOpen?: boolean): ProposedValue;
   /** Adds the receipt of a call whose result is the decision itself. */
   sign?(receipts: Receipts, decided: Decided, former: Present): void;
   /**

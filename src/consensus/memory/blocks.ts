@@ -137,6 +137,10 @@ function proofText(missing: readonly string[], lost: true | undefined): string {
   return lost ? `${text}: too many data directories were lost` : text;
 }
 
+export function leasesBlockedText(seconds: number): string {
+  return `taking tasks is blocked for ${waitText(seconds, 'leases')}`;
+}
+
 export function waitText(seconds: number, held: 'locks' | 'leases' = 'locks'): string {
   const time = durationText(1000 * seconds, Math.ceil);
   return `${time}: most voters have restarted or were removed, and older ${held} may still be held`;

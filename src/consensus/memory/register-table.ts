@@ -284,13 +284,12 @@ export class RegisterTable {
 
   /**
    * Whether the step's value fits in the store. A value that is accepted again may be decided, so it gets all the room.
-   * A full node still replaces a value with one that is no larger. Otherwise a full queue could never be emptied.
+   * A full node still replaces a value with one that is no larger.
    */
   canStore({ kind, key, ballot }: VoteStep, decided: Decided | undefined): boolean {
     const size = sizeOf(decided);
     if (decided === undefined || size <= sizeOf(this.get(key)?.decided)) return true;
     const isFresh = kind !== 'commit' && compareReadings(decided.version, ballot) === 0;
-    // The coordinator has applied the limits for tasks and results (see `QueueRoom`).
     return this.#store.hasRoomFor(key, size, isFresh && !isReservedKey(key) ? 'change' : 'copy');
   }
 

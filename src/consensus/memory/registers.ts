@@ -1,4 +1,5 @@
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { isReservedKey } from '../../basics/reserved-keys.js';
 import {
   compareReadings,
   compareVersions,
@@ -50,11 +51,25 @@ const MAX_OFFERERS = 1024;
 const DECLINED: StepResult = { kind: 'declined' };
 const FULL: StepResult = { kind: 'full' };
 
+/** Lets the logs of queues restrict this voter's votes on reserved keys. */
+export interface LogGuard {
+  /**
+   * Says whether this voter may accept a queue's head. It is `behind` if it lacks an earlier segment. Returns `undefined`
+   * for any other value.
+   *
+   * @param own the value that this voter has accepted last
+   */
+  verdictOn(step: VoteStep, own: Decided | undefined): 'fits' | 'full' | 'behind' | undefined;
+  /** Only for 0.10.0: whether a node of that release may no longer vote on the key. */
+  isClosedToOlder(key: string): boolean;
+}
+
 /**
  * The rules of the CASPaxos acceptor, with one register per key and no log (Rystsov, "CASPaxos: Replicated State
  * Machines without logs", arXiv 1802.07000). `RegisterTable` bounds and forgets the registers.
  */
 export class Registers {
+  guard: LogGuard | undefined;
   readonly table: RegisterTable;
   readonly #clock: ClusterClock;
   readonly #store: Store;
@@ -239,7 +254,7 @@ export class Registers {
   /** Whether the proposer would have made the same offer after hearing what this voter knows. */
   #fits(step: VoteStep, register: Register | undefined): boolean {
     const { key, decided, replacesValue, isFromStore } = step;
-    if (decided === undefined || !this.table.canStore(step, decided)) return false;
+    if (decided === undefined || this.#objectionToValue(step, register) !== undefined) return false;
     // The other voters would forget this vote too early.
     if (register && this.table.isFenced(key) && register.fenceMs > fenceOf(step) + TRANSIT_MS) return false;
     const own = register?.decided;
@@ -264,7 +279,8 @@ export class Registers {
     if (!this.#assertions.holds(isAllowed, 'a voter accepts no ballot below its promise')) return this.#refuse(known);
     const decided = withOwnExpiry(step, known?.decided);
     const own = isSame(known?.decided, decided) ? known?.decided : undefined;
-    if (!(own || this.table.canStore(step, decided))) return FULL;
+    const objection = own ? undefined : this.#objectionToValue(step, known);
+    if (objection !== undefined) return objection;
     if (!own && this.#isOutdatedLock(key, decided)) return tryLater(step);
     if (!(known || this.table.budget.hasRoom(false))) return tryLater(step);
     // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
@@ -272,6 +288,12 @@ export class Registers {
     const register = known ?? this.table.add(key, ballot);
     this.#fence(register, step);
     return this.#set(register, ballot, kept) ? { kind: 'accepted' } : tryLater(step);
+  }
+
+  #objectionToValue(step: VoteStep, register: Register | undefined): StepResult | undefined {
+    const verdict = isReservedKey(step.key) ? this.guard?.verdictOn(step, register?.decided) : undefined;
+    if (verdict === 'behind') return tryLater(step);
+    return (verdict ? verdict === 'fits' : this.table.canStore(step, step.decided)) ? undefined : FULL;
   }
 
   #fence(register: Register, step: VoteStep): void {

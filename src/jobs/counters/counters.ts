@@ -129,7 +129,7 @@ export class Counters {
     const ids = steps.map(({ id }) => readRequestId(id));
     // Any attempt may win, so each keeps its own counts.
     const attempts = new Map<Receipts | undefined, readonly Count[]>();
-    const plan: Update['plan'] = (present, _wasUsed, _heldMs, receipts) => {
+    const plan: Update['plan'] = (present, _heldMs, receipts) => {
       const tally = tallyOf(present, steps, ids, receipts);
       attempts.set(receipts, tally.counts);
       return tally.plan;

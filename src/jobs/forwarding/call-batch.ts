@@ -2,6 +2,7 @@ import type { Entry } from '../../basics/entry.js';
 import { isCount, isJsonObject, type JsonObject } from '../../wire/fields.js';
 import type { ReplicaReply } from '../../wire/requests.js';
 import { bytesOf, isJobOutcome, type JobCall, type JobOutcome, MAX_TASK_BYTES, UNKNOWN } from '../calls.js';
+import { outcomeOfOlder } from '../older/older-calls.js';
 
 // The format in which a member sends many calls to its coordinator, and gets their outcomes.
 
@@ -22,6 +23,7 @@ export interface CallRow {
 export const RUNNING = 'running';
 
 export function sizeOfCall(call: JobCall): number {
+  if (call.kind === 'list') return ROW_BYTES * call.calls.length + bytesOf(call);
   if (call.kind !== 'increment') return ROW_BYTES + bytesOf(call);
   return call.steps.reduce((sum, { id = '' }) => sum + STEP_BYTES + id.length, ROW_BYTES + call.key.length);
 }
@@ -30,7 +32,8 @@ function sizeOfOutcome(outcome: JobOutcome): number {
   if (outcome.kind === 'aside' || outcome.kind === 'tasks' || outcome.kind === 'queues') return MAX_TASK_BYTES;
   const { entry } = outcome;
   const more = outcome.kind === 'task' ? (outcome.message?.byteLength ?? 0) + (outcome.own?.data.byteLength ?? 0) : 0;
-  return bytesOf(outcome) + more + (entry ? entry.key.length + entry.bytes.byteLength : 0);
+  const rowBytes = outcome.kind === 'list' ? ROW_BYTES * outcome.outcomes.length : 0;
+  return bytesOf(outcome) + rowBytes + more + (entry ? entry.key.length + entry.bytes.byteLength : 0);
 }
 
 export function encodeCalls(rows: readonly CallRow[]): JsonObject {
@@ -75,5 +78,7 @@ export function decodeOutcome({ outcome, entry }: ReplicaReply<'job'>): JobOutco
 }
 
 function withEntry(outcome: JsonObject, entry: Entry | undefined): JobOutcome {
+  const older = outcomeOfOlder(outcome, entry);
+  if (older !== undefined) return older;
   return isJobOutcome(outcome) ? Object.assign(outcome, { entry }) : UNKNOWN;
 }

@@ -1,17 +1,16 @@
 import type { Member } from '../../gossip/peers/member.js';
-import { backoffMs, ceilingMs } from '../../ports/backoff.js';
+import { backoffMs } from '../../ports/backoff.js';
 import { within } from '../../ports/timers.js';
 import type { Uplink } from '../../ports/uplink.js';
-import { type CallOf, isTimed, type JobCall, type JobOutcome, OVERLOADED, probeOf, UNKNOWN } from '../calls.js';
+import { isTimed, type JobCall, type JobOutcome, OVERLOADED, probeOf, UNKNOWN } from '../calls.js';
 import type { JobParts } from '../cluster-for-jobs.js';
-import { nameOfTask } from '../queues/task.js';
 import { decodeOutcome } from './call-batch.js';
 import type { Coordinator } from './coordinator.js';
 import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
 import { asRepeat, IncrementIds } from './increment-ids.js';
 
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
-/** The time limit for a `clear`, and for an attempt through the parent. */
+/** The time limit for an attempt through the parent. */
 const LONG_WINDOW_MS = 1000;
 
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
@@ -29,6 +28,8 @@ const ASK_NEXT: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'unsure',
 
 /** After these outcomes, the call is tried again while it has time. */
 const REPEATED: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'late', 'unknown']);
+
+const READS: ReadonlySet<JobCall['kind']> = new Set(['get', 'stats', 'tasks', 'aside', 'queues']);
 
 const WITHOUT_REPLY = {
   detached: { kind: 'declined', why: 'this node is not attached to a parent' },
@@ -76,14 +77,12 @@ export class Forwarding {
   async send(call: JobCall): Promise<JobOutcome> {
     const { clock, rng } = this.#parts;
     const deadlineMs = clock.monotonicMs() + this.#linkParts.timeoutMs;
-    // `clear` compares the voters' data first.
-    const windowMs = call.kind === 'clear' ? LONG_WINDOW_MS : 0;
     const journey: Journey = {
       // Even this node's own vote can have an unknown outcome, if it falls behind in a race.
       call: call.kind === 'increment' ? this.#ids.addTo(call) : call,
       sinceMs: clock.clusterMs(),
       abandoned: undefined,
-      windowMs,
+      windowMs: 0,
       mayHaveRun: false,
     };
     for (let attempt = 0; ; attempt++) {
@@ -92,11 +91,10 @@ export class Forwarding {
       if (!REPEATED.has(outcome.kind) || isPast || clock.monotonicMs() >= deadlineMs)
         return this.#verdict(journey, outcome, isPast);
       if (outcome.kind === 'unknown') {
-        journey.mayHaveRun = call.kind !== 'get';
+        journey.mayHaveRun = !READS.has(call.kind);
         journey.call = asRepeat(journey.call, journey.sinceMs);
       }
-      // Adds don't compete for a key, and without jitter the tasks of a list stay in one message.
-      await clock.sleep(call.kind === 'add' ? ceilingMs(attempt, PAUSE) : backoffMs(rng, attempt, PAUSE));
+      await clock.sleep(backoffMs(rng, attempt, PAUSE));
     }
   }
 
@@ -109,6 +107,8 @@ export class Forwarding {
   /** @param isPast whether the caller's own deadline has passed. An attempt's deadline may end earlier */
   #verdict(journey: Journey, outcome: JobOutcome, isPast: boolean): JobOutcome | Promise<JobOutcome> {
     if (journey.mayHaveRun && UNCHANGED.has(outcome.kind)) return this.#abandonedOutcome(journey);
+    if (journey.mayHaveRun && outcome.kind === 'list')
+      return { kind: 'list', outcomes: outcome.outcomes.map((each) => (UNCHANGED.has(each.kind) ? UNKNOWN : each)) };
     return outcome.kind === 'late' && !isPast ? OVERLOADED : outcome;
   }
 
@@ -144,7 +144,7 @@ export class Forwarding {
   /** If no voter can coordinate, this node does. */
   async #askVoters(journey: Journey): Promise<JobOutcome> {
     const { call } = journey;
-    const candidates = this.#parts.cluster.latency.votersInOrder;
+    const candidates = this.#coordinator.candidatesFor(call);
     const own =
       call.kind === 'increment' &&
       !this.#coordinator.counters.isShared(call, candidates.length) &&
@@ -168,7 +168,7 @@ export class Forwarding {
     return new Promise((resolve) => {
       const asked: Promise<JobOutcome> = link.ask(call, () => {
         journey.abandoned = asked;
-        if (call.kind === 'take') void asked.then((outcome) => this.#giveBack(call, outcome));
+        void asked.then((outcome) => this.#giveBack(call, outcome));
         resolve(UNKNOWN);
       });
       void asked.then((outcome) => resolve(this.#kept(outcome)));
@@ -176,11 +176,12 @@ export class Forwarding {
   }
 
   /** Returns a task that arrived too late for its take. The fence protects a lease that a repeated take has picked up. */
-  #giveBack({ leaseId }: CallOf<'take'>, outcome: JobOutcome): void {
-    const { entry } = outcome;
-    const hasStartedLease = outcome.kind === 'leased' && outcome.isNew;
-    const name = hasStartedLease && entry && nameOfTask(entry.key);
-    if (name) void this.send({ kind: 'postpone', ...name, leaseId, delayMs: 0, fence: entry.version.ms });
+  #giveBack(call: JobCall, outcome: JobOutcome): void {
+    if (call.kind === 'list' && outcome.kind === 'list')
+      for (const [at, each] of call.calls.entries()) this.#giveBack(each, outcome.outcomes[at] ?? UNKNOWN);
+    if (call.kind !== 'take' || outcome.kind !== 'leased' || !outcome.isNew) return;
+    const { queue, leaseId } = call;
+    void this.send({ kind: 'postpone', queue, id: outcome.id, leaseId, delayMs: 0, fence: outcome.fence });
   }
 
   #linkTo(member: Member, instance: string): CoordinatorLink {

@@ -1,48 +1,73 @@
-import { LISTED_STATES, type ListedState, type ListedTask, MAX_TASK_BYTES, type OutcomeOf, PAGE } from '../calls.js';
-import { markOf } from './receipts.js';
-import { stateOf, type Task, type TaskName, withoutLease } from './task.js';
-import type { Place, QueueIndex } from './task-index.js';
-import type { TaskKeys } from './task-keys.js';
+import { NO_BYTES } from '../../basics/entry.js';
+import {
+  type Failure,
+  LISTED_STATES,
+  type ListedState,
+  type ListedTask,
+  MAX_TASK_BYTES,
+  type OutcomeOf,
+  PAGE,
+  type QueueStats,
+} from '../calls.js';
+import type { Item, Ledger, Part, TaskItem } from '../log/ledger.js';
+import { type Tally, totalOf } from '../log/tally.js';
+import type { Place, QueueIndex } from '../tasks/queue-index.js';
+import { markOf } from '../tasks/receipts.js';
+import { stateOf, type Task, withoutLease } from '../tasks/task.js';
 
 export interface PageQuery {
-  readonly queue: string;
   readonly state?: ListedState | undefined;
   readonly cursor?: string | undefined;
   readonly size?: number | undefined;
 }
 
-/** Lists this node's copy of a queue. The time doesn't depend on the queue's length. */
-export function pageOf(keys: TaskKeys, index: QueueIndex | undefined, query: PageQuery, nowMs: number): Page {
+export type Page = Pick<OutcomeOf<'tasks'>, 'tasks' | 'cursor'>;
+
+/** A queue at one time: either a draft, or this node's copy. */
+export interface QueueView {
+  readonly ledger: Ledger;
+  readonly nowMs: number;
+  readonly tally: Tally;
+  read(part: Part): Uint8Array | undefined;
+}
+
+export function statsOf({ ledger, nowMs, tally }: QueueView): QueueStats {
+  return { ...ledger.index.stats(nowMs), expired: totalOf(tally, nowMs) + ledger.countUnfinished(nowMs) };
+}
+
+/** The time doesn't depend on the queue's length. */
+export function pageOf(view: QueueView, query: PageQuery): Page {
   const tasks: ListedTask[] = [];
   let bytes = 0;
-  for (const [state, place] of index ? placesOf(index, query) : []) {
-    const task = listed(keys, { queue: query.queue, id: place.id }, state, nowMs);
-    if (task === undefined) continue;
+  for (const [state, item] of itemsOf(view.ledger.index, query)) {
+    const task = listed(view, item, state);
     bytes += task.data.byteLength + (task.message?.byteLength ?? 0);
     if (tasks.length === (query.size ?? PAGE) || (tasks.length > 0 && bytes > MAX_TASK_BYTES))
-      return { tasks, cursor: cursorOf(LISTED_STATES.indexOf(state), place) };
+      return { tasks, cursor: cursorOf(state, item) };
     tasks.push(task);
   }
   return { tasks, cursor: undefined };
 }
 
-function* placesOf(index: QueueIndex, { state: wanted, cursor }: PageQuery): Iterable<readonly [ListedState, Place]> {
-  const start = cursor === undefined ? undefined : startOf(cursor);
-  for (const state of wanted ? [wanted] : LISTED_STATES.slice(start?.section)) {
+function* itemsOf(index: QueueIndex<TaskItem>, query: PageQuery): Iterable<readonly [ListedState, TaskItem]> {
+  const start = query.cursor === undefined ? undefined : startOf(query.cursor);
+  for (const state of query.state ? [query.state] : LISTED_STATES.slice(start?.section)) {
     const first = start && LISTED_STATES[start.section] === state ? start : undefined;
-    for (const place of index.from(state, first)) yield [state, place];
+    for (const item of index.from(state, first)) yield [state, item];
   }
 }
 
-export type Page = Pick<OutcomeOf<'tasks'>, 'tasks' | 'cursor'>;
+function listed(view: QueueView, item: TaskItem, state: ListedState): ListedTask {
+  const task = state === 'running' ? item.task : withoutLease(item.task);
+  const { attempts, failure } = task;
+  const data = (item.data && view.read(item.data)) ?? NO_BYTES;
+  const leftMs = Math.max(0, task.expiresAtMs - view.nowMs);
+  const message = messageOf(view, item, failure);
+  return { id: item.id, state, attempts, failure, message, leftMs, data, ...progressOf(task, view.nowMs) };
+}
 
-function listed(keys: TaskKeys, name: TaskName, state: ListedState, nowMs: number): ListedTask | undefined {
-  const stored = keys.stored(name);
-  if (stored === undefined || stateOf(stored, nowMs) !== state) return undefined;
-  const task = state === 'running' ? stored : withoutLease(stored);
-  const [{ attempts, failure, data }, message] = [task, keys.storedMessage(name, task)];
-  const leftMs = Math.max(0, task.expiresAtMs - nowMs);
-  return { id: name.id, state, attempts, failure, message, leftMs, data, ...progressOf(task, nowMs) };
+export function messageOf(view: QueueView, { message }: Item, failure: Failure | undefined): Uint8Array | undefined {
+  return failure === 'error' ? message && view.read(message) : undefined;
 }
 
 /** What both a listing and `get` say about a task that hasn't ended. */
@@ -50,12 +75,14 @@ export function progressOf(
   task: Task,
   nowMs: number,
 ): Pick<ListedTask, 'ageMs' | 'worker' | 'attemptId' | 'leaseMs' | 'delayMs'> {
-  const [state, waitMs] = [stateOf(task, nowMs), task.dueMs - nowMs];
+  const state = stateOf(task, nowMs);
+  const waitMs = task.dueMs - nowMs;
   return {
     ageMs: Math.max(0, nowMs - task.addedMs),
     worker: task.workerName || undefined,
     ...(state === 'running' && { attemptId: attemptIdOf(task), leaseMs: waitMs }),
-    ...(state === 'delayed' && { delayMs: waitMs }),
+    // A delay is stored with a spare millisecond.
+    ...(state === 'delayed' && { delayMs: Math.max(1, waitMs - 1) }),
   };
 }
 
@@ -68,8 +95,8 @@ export function attemptIdOf({ leaseId }: Task): string {
 }
 
 /** A cursor is the next task's place. It means the same on every node. */
-function cursorOf(section: number, { order, addedMs, dueMs, id }: Place): string {
-  return [order.ms, order.logical, section, Math.max(0, dueMs - addedMs), Buffer.from(id).toString('base64url')].join(
+function cursorOf(state: ListedState, { id, task: { order, dueMs } }: Place): string {
+  return [order.ms, order.logical, LISTED_STATES.indexOf(state), dueMs, Buffer.from(id).toString('base64url')].join(
     '.',
   );
 }
@@ -77,12 +104,6 @@ function cursorOf(section: number, { order, addedMs, dueMs, id }: Place): string
 /** A cursor of the `aside` call has only the first two parts. */
 function startOf(cursor: string): Place & { readonly section: number } {
   const [ms, logical, section = LISTED_STATES.indexOf('aside'), dueMs = 0, id = ''] = cursor.split('.');
-  const order = { ms: Number(ms), logical: Number(logical) };
-  return {
-    order,
-    section: Number(section),
-    addedMs: 0,
-    dueMs: Number(dueMs),
-    id: Buffer.from(id, 'base64url').toString(),
-  };
+  const task = { order: { ms: Number(ms), logical: Number(logical) }, dueMs: Number(dueMs) };
+  return { id: Buffer.from(id, 'base64url').toString(), task, section: Number(section) };
 }

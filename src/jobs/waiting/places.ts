@@ -8,7 +8,7 @@ import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { textOf } from '../../wire/fields.js';
 import type { Place } from '../calls.js';
 import type { JobParts } from '../cluster-for-jobs.js';
-import { markOf } from '../queues/receipts.js';
+import { markOf } from '../tasks/receipts.js';
 
 /** As long as the longest wait. */
 export const PLACE_TTL_S = 300;

@@ -2,12 +2,12 @@ import { ceilingMs } from '../../ports/backoff.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { within } from '../../ports/timers.js';
 import { type CallOf, type JobOutcome, LATE, leaseOf } from '../calls.js';
-import type { TaskIndex } from '../queues/task-index.js';
+import type { QueueCopies } from '../queues/queue-copies.js';
 import type { Lines, Spot, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
 import { QUEUE_LINE } from './places.js';
 
-/** The pause after the coordinator had no task although this node's index shows one. Any change ends the pause. */
+/** The pause after the coordinator had no task although this node's copy shows one. Any change ends the pause. */
 const PAUSE = { baseMs: 10, capMs: 1000 } as const;
 /** How long a worker keeps its turn while it repeats its take with a new deadline. */
 const TURN_MS = 500;
@@ -16,10 +16,7 @@ export interface Taken {
   readonly outcome: JobOutcome;
   /** How long the take had waited when it asked for the task. The lease started no earlier. */
   readonly waitedMs: number;
-  /**
-   * Set if the client must ask again, although it got no task. Either its turn came after its deadline, and asking shows
-   * that it still waits. Or the queue isn't empty, but its next task is held.
-   */
+  /** Set if the client's turn came after its deadline. It must ask again, which shows that it still waits. */
   readonly mustAskAgain?: true;
 }
 
@@ -41,11 +38,11 @@ interface Watched {
 
 /**
  * Lets this node's clients wait for tasks. A take asks the coordinator once. If the queue is empty, it joins the queue's
- * line, and asks again when this node's index shows a task and its turn has come.
+ * line, and asks again when this node's copy shows a task and its turn has come.
  */
 export class Takes {
   readonly #clock: ClusterClock;
-  readonly #index: TaskIndex;
+  readonly #copies: QueueCopies;
   readonly #lines: Lines;
   readonly #send: (call: CallOf<'take'>) => Promise<JobOutcome>;
   /** The maps are bounded by the number of takes, which the callers limit. */
@@ -56,15 +53,14 @@ export class Takes {
 
   constructor(
     clock: ClusterClock,
-    index: TaskIndex,
+    copies: QueueCopies,
     lines: Lines,
     send: (call: CallOf<'take'>) => Promise<JobOutcome>,
   ) {
     this.#clock = clock;
-    this.#index = index;
+    this.#copies = copies;
     this.#lines = lines;
     this.#send = send;
-    index.onChange = (queue) => this.#changed(queue);
   }
 
   /**
@@ -82,9 +78,7 @@ export class Takes {
       const waits = outcome.kind === 'empty' && worker.mayWait && mayWait();
       const taken = waits ? await this.#wait(call, worker, startMs) : { outcome, waitedMs: 0 };
       if (this.#byLease.get(lease) === take) this.#byLease.delete(lease);
-      if (taken.outcome.kind !== 'empty' || !taken.outcome.isHeld) return taken;
-      await this.#clock.sleep(PAUSE.baseMs);
-      return { ...taken, mustAskAgain: true };
+      return taken;
     };
     const stopWaiting = (): void => {
       worker.mayWait = false;
@@ -148,20 +142,21 @@ export class Takes {
   #join({ queue, leaseId }: CallOf<'take'>, worker: Worker, watched: Watched): Spot {
     const supply = (): Supply => {
       if (this.#clock.nowMs() < watched.pausedMs) return { count: 0, nextMs: watched.pausedMs };
-      const tasks = this.#index.queue(queue);
-      return { count: Math.max(tasks?.waiting ?? 0, Number(this.#index.isPartial)), nextMs: tasks?.nextDueMs };
+      const count = Math.max(this.#copies.waitingIn(queue), Number(this.#copies.isPartial(queue)));
+      return { count, nextMs: this.#copies.nextDueMs(queue) };
     };
     const call = (): boolean => {
-      const hasTask = this.#index.isPartial || this.#index.queue(queue)?.firstFor(leaseId) !== undefined;
+      const hasTask = this.#copies.isPartial(queue) || this.#copies.hasTaskFor(queue, leaseId);
       if (hasTask) worker.wake?.();
       return hasTask;
     };
     return this.#lines.join(lineOf(queue), supply, { sinceMs: this.#clock.clusterMs(), call });
   }
 
-  #changed(queue: string): void {
+  /** Called when the queue has changed. The store's write may still be in progress. */
+  changed(queue: string): void {
     const line = this.#lines.get(lineOf(queue));
-    if (line && this.#index.queue(queue)?.waiting) line.supplied();
+    if (line && this.#copies.waitingIn(queue) > 0) line.supplied();
     const watched = this.#watched.get(queue);
     if (watched === undefined) return;
     watched.changes++;

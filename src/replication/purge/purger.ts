@@ -15,11 +15,11 @@ import { costOf } from '../pages.js';
 import { MAX_PURGE_BYTES, PurgeLeader, type PurgeParts, partsOf } from './purge-leader.js';
 
 const PERIOD_MS = 2000;
-/** Finished tasks, expired versions and unstored deletions are purged this often, however much room there is. */
+/** The heads of finished queues, expired versions and unstored deletions are purged this often, however much room there is. */
 const ROUTINE_MS = 20_000;
 /** The purge time must pass an expired version before the store forgets it. This leaves half of the time for that. */
 const MAX_TURNOVER = 0.25;
-/** A client may repeat an `add` for this long, and must then find that its task has existed. */
+/** A deleted head stays for this long, so that no late segment of its queue comes back. */
 const TASKS_AGE_MS = 60_000;
 /** Limits on the entries that one search looks at, in all and without yielding. */
 const MAX_LOOKS = 1024 * 1024;

@@ -16,20 +16,12 @@ export interface WriteContext {
 
 const NOBODY: readonly string[] = [];
 
-export interface Source {
-  readonly member: Member;
-  /** What the member's ACK would have said. */
-  readonly witness: Witness;
-}
-
 /** How a write differs from one that this node has stored for its own client. */
 export interface WriteTerms {
   /** Whether this node has stored the write. */
   readonly isHeld: boolean;
   /** The `--replication` of the child that sent it, or 0. */
   readonly replication: number;
-  /** A member that stored the write before this node did. */
-  readonly source?: Source | undefined;
   /** Set if the write is for another enclave. */
   readonly enclave?: string | undefined;
   /** Called for each further member that acknowledges after the quorum. */
@@ -96,7 +88,6 @@ export class PendingWrite implements AckWaiter {
     this.#isEarly = context.peers.voterTable.list === undefined && !context.peers.voterTable.isUnlisted;
     this.#asked = asked;
     this.#onSettled = onSettled;
-    if (terms.source !== undefined) this.#addHolder(terms.source.member, terms.source.witness);
   }
 
   /** The members' loss warnings so far and this node's own, combined. */

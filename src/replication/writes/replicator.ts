@@ -106,18 +106,13 @@ export class Replicator {
     const { enclave } = terms;
     if (enclave === undefined) for (const member of newcomers) repair.missed(member, message.key);
     if (isReached || !waiter.isPossible) {
-      if (!isRepeat || !this.isAlone) this.#sendWithoutWaiting(message, terms);
+      if (!isRepeat || !this.isAlone) spreader.begin({ message });
       return done(isReached && formation.mayBeAlone ? 'quorum' : 'pending', waiter);
     }
     const write = { message, waiter };
     const deadline = this.#pending.add({ waiter, write: enclave === undefined ? write : undefined });
     if (enclave === undefined) spreader.begin(write);
     else upstream.sendToEnclave(enclave, message, waiter);
-  }
-
-  #sendWithoutWaiting(message: PutMessage, { source }: WriteTerms): void {
-    if (source === undefined) this.#parts.spreader.begin({ message });
-    else this.#parts.spreader.announce(message, (id) => id !== source.member.id, true);
   }
 
   /**

@@ -131,17 +131,14 @@ export class Spreader implements BatchListener {
   /**
    * Sends a write that the voters have decided to the members that lack it. If those are too many for one node, it goes
    * through the relays, which reach every member. Otherwise a lock goes at once, so that they refuse to overwrite it.
-   *
-   * @param isSpare see `Urgency`
    */
-  announce(message: PutMessage, lacks: (id: string) => boolean, isSpare = false): void {
+  announce(message: PutMessage, lacks: (id: string) => boolean): void {
     const { members } = this.#place;
     const lacking = members.filter(({ id }) => lacks(id));
     if (lacking.length === 0) return;
     const writes = [{ message }];
     if (lacking.length > FULL_FAN_OUT) return this.#start(writes, 0);
-    if (isSpare) this.#sendSpare(lacking, writes);
-    else this.#sendTo(lacking, writes, 0, this.#quorums.replication - 1 - (members.length - lacking.length));
+    this.#sendTo(lacking, writes, 0, this.#quorums.replication - 1 - (members.length - lacking.length));
     this.#upstream.send(lacking, writes);
   }
 
@@ -320,10 +317,6 @@ export class Spreader implements BatchListener {
       this.#batcher.add(member, undefined, writes, urgency);
     }
     return rank;
-  }
-
-  #sendSpare(members: readonly Member[], writes: readonly OutgoingWrite[]): void {
-    for (const member of members) if (isOurs(member)) this.#batcher.add(member, undefined, writes, 'spare');
   }
 
   /** Sends the writes to another group's relay, or directly to the group's members if it has no relay. */

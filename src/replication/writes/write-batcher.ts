@@ -13,9 +13,8 @@ import { askTimeoutMs } from '../replica-client.js';
  * - `now`: a client is waiting for this copy. It is sent as soon as the pending events have been handled.
  * - `soon`: the copy is needed to reach the configured replication.
  * - `later`: the copy exceeds the configured replication.
- * - `spare`: a majority has the write, and no client reads this copy. It joins the next batch, or leaves after a pause.
  */
-export type Urgency = 'now' | 'soon' | 'later' | 'spare';
+export type Urgency = 'now' | 'soon' | 'later';
 
 /** Interval between messages to a member at urgency `soon`. */
 const SOON_MS = 2;
@@ -83,8 +82,6 @@ export class WriteBatcher {
   #prompt = PROMPT_MESSAGES;
   /** Full batches waiting to be sent on the next turn of the event loop. */
   #full: Gathered[] = [];
-  /** Set while spare copies are waiting. */
-  #sparing: Timer | undefined;
   /** Set while a send is scheduled. */
   #departure: Timer | undefined;
 
@@ -105,8 +102,6 @@ export class WriteBatcher {
     for (const write of writes) this.#gather(line, member, part, write);
     if (urgency === 'now') {
       this.#depart(line);
-    } else if (urgency === 'spare') {
-      this.#sparing ??= this.#ports.clock.setTimer(LATER_MS, () => this.flush());
     } else if (!line.isPausing) {
       this.#depart(line);
       this.#pause(line, urgency);
@@ -118,8 +113,6 @@ export class WriteBatcher {
 
   /** Sends all queued writes immediately. */
   flush(): void {
-    this.#sparing?.cancel();
-    this.#sparing = undefined;
     this.#sendFull();
     for (const line of this.#lines.values()) this.#sendNow(line);
   }

@@ -9,7 +9,7 @@ import type { LossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { Applier } from '../receiving/receiver.js';
-import { OWN_WRITE, type Source } from './pending-write.js';
+import { OWN_WRITE } from './pending-write.js';
 import { type AckTally, Replicator, type ReplicatorParts } from './replicator.js';
 import type { Spreader } from './spreader.js';
 
@@ -105,16 +105,14 @@ export class Writer {
   }
 
   /**
-   * Sends an entry that has gone through `keep` to the replicas.
+   * Only for 0.10.0: sends a stored segment of a queue to the replicas.
    *
-   * @param done gets true if the entry has a quorum, and no loss warning
+   * @param done gets true if the entry has a quorum
    */
-  confirm(entry: Entry, source: Source | undefined, done: (isConfirmed: boolean) => void): void {
+  confirm(entry: Entry, done: (isConfirmed: boolean) => void): void {
     const message = this.#messageOf(entry);
     const isHeld = this.#applier.holds(message) || this.#applier.knowsNewer(message);
-    this.#replicator.send(message, { isHeld, replication: 0, source }, (outcome, { lossWarning }) =>
-      done(outcome === 'quorum' && lossWarning === undefined),
-    );
+    this.#replicator.send(message, { isHeld, replication: 0 }, (outcome) => done(outcome === 'quorum'));
   }
 
   /** Sends a decision to the replicas that lack it. */

@@ -62,7 +62,7 @@ export class ChildWrites {
    */
   sendDown(put: PutMessage, origin?: string): void {
     const others = this.#parts.children.size - (origin !== undefined && this.#parts.children.get(origin) ? 1 : 0);
-    // New tasks can share a version, and so a message id.
+    // A queue's head and its segment share a version, and so a message id.
     if (others === 0 || !this.#sent.add(`${put.messageId} ${put.key}`)) return;
     this.#parts.cluster.applier.purges.unconfirmed.exposeAll();
     const { enclave = this.#parts.self.enclave } = put;

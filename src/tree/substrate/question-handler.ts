@@ -224,7 +224,7 @@ export class QuestionHandler {
 
   async #job(child: ChildSocket, id: number, request: ReplicaRequest<'job'>): Promise<void> {
     child.questionsUnderWay++;
-    const reply = await this.#parts.cluster.replica.onJob?.(request, true);
+    const reply = await this.#parts.cluster.replica.onJob?.(request, { isAttached: true, protocol: child.protocol });
     child.questionsUnderWay--;
     this.#reply(child, id, reply ? { status: 'ok', body: this.#encoded<'job'>(reply) } : REFUSED);
   }

@@ -6,6 +6,7 @@ import type { Silence } from '../../ports/questions.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { Bandwidth } from '../../replication/repair/bandwidth.js';
 import type { PingMessage } from '../../wire/message.js';
+import { protocolOf } from '../../wire/protocol.js';
 import {
   BATCHED_BYTES_PER_SECOND,
   costOfAll,
@@ -28,6 +29,7 @@ export interface ParentInfo {
   readonly address: HostPort;
   /** True for repram-node, false for an upstream node. */
   readonly isOurs: boolean;
+  readonly protocol: number;
   /** Such a parent drops its children's writes. See `DirectWrites`. */
   readonly isSopholeth: boolean;
   /** May be `undefined` for an upstream node that doesn't list itself in its welcome. */
@@ -201,6 +203,7 @@ export function infoOf(target: ParentTarget, { parentId, topology, extension }: 
     id: parentId,
     address: target.address,
     isOurs: extension !== undefined,
+    protocol: protocolOf(extension),
     isSopholeth: extension === undefined && listed?.inbound !== undefined,
     enclave: listed?.enclave ?? known,
   };

@@ -261,6 +261,10 @@ export class Transient implements Uplink, AttachmentListener {
     return bytes !== undefined && maxBytes > this.#parts.store.maxBytes ? bytes / maxBytes : undefined;
   }
 
+  get parentProtocol(): number {
+    return this.#attachment.parent?.info.protocol ?? 0;
+  }
+
   get mayRefuse(): boolean {
     const info = this.#attachment.parent?.info;
     return info !== undefined && (info.isOurs || info.isSopholeth);

@@ -67,8 +67,8 @@ test('a result that nobody wants needs no room', async () => {
 test('a result may use the reserve, but a new task with a used id may not', async () => {
   const { jobs } = await startFull();
   await (await jobs.take())?.done();
-  await expect(jobs.add('x'.repeat(30_000), { id: 'a' })).rejects.toMatchObject({ code: 'storage_full' });
-  expect(await (await jobs.take())?.done('x'.repeat(30_000))).toBe(true);
+  await expect(jobs.add('x'.repeat(15_000), { id: 'a' })).rejects.toMatchObject({ code: 'storage_full' });
+  expect(await (await jobs.take())?.done('x'.repeat(15_000))).toBe(true);
 });
 
 test('a burst of tasks leaves room for results', async () => {
@@ -86,11 +86,4 @@ test('the work command waits for room until its second signal', async () => {
   world.signal('SIGTERM');
   world.signal('SIGTERM');
   expect(await ended).toMatchObject({ code: 143, stderr: expect.stringContaining('send the signal again') });
-});
-
-test('a full node says that more tasks may wait, because it may lack them', async () => {
-  const { client, jobs, post } = await startFull();
-  await jobs.cancel('a');
-  await expect(client.put('too-much', 'x'.repeat(60_000))).rejects.toMatchObject({ status: 507 });
-  expect(JSON.parse(String((await post('take?')).body))).toMatchObject({ task: { id: 'b' }, more: true });
 });

@@ -43,8 +43,12 @@ test('an error counts with its task, and a result with the finished tasks', asyn
 test('queues beyond the limit share one label, and an empty queue loses its label', async () => {
   const metrics = new PrometheusMetrics();
   const names = Array.from({ length: MAX_QUEUES + 2 }, (_, at) => `q${at}`);
-  const stats = () => ({ waiting: 1, running: 0, delayed: 0, aside: 3, oldestMs: 5000 });
-  registerQueueGauges(metrics, { jobs: { index: { names, stats } }, state: { now: { isCutOff: false } } }, () => true);
+  const counts = () => ({ waiting: 1, running: 0, delayed: 0, aside: 3, oldestMs: 5000 });
+  registerQueueGauges(
+    metrics,
+    { jobs: { copies: { names, counts } }, state: { now: { isCutOff: false } } },
+    () => true,
+  );
   const text = await metrics.text();
   expect(text.match(/^repram_queue/gm)).toHaveLength(505);
   expect(text).toContain('repram_queue_tasks{queue="(other)",state="set_aside"} 6');
@@ -55,8 +59,8 @@ test('queues beyond the limit share one label, and an empty queue loses its labe
 
 test('a cut-off node reports no queues, because its old copy would raise alerts', async () => {
   const [metrics, now] = [new PrometheusMetrics(), { isCutOff: true }];
-  const stats = () => ({ waiting: 1, running: 0, delayed: 0, aside: 3, oldestMs: 5000 });
-  registerQueueGauges(metrics, { jobs: { index: { names: ['mail'], stats } }, state: { now } }, () => true);
+  const counts = () => ({ waiting: 1, running: 0, delayed: 0, aside: 3, oldestMs: 5000 });
+  registerQueueGauges(metrics, { jobs: { copies: { names: ['mail'], counts } }, state: { now } }, () => true);
   expect(await metrics.text()).not.toMatch(/^repram_queue/m);
   now.isCutOff = false;
   expect(await metrics.text()).toContain('repram_queue_oldest_age_seconds{queue="mail"} 5');

@@ -11,7 +11,7 @@ import { OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { Jobs } from '../../../src/jobs/jobs.js';
-import { TaskIndex } from '../../../src/jobs/queues/task-index.js';
+import { QueueCopies } from '../../../src/jobs/queues/queue-copies.js';
 import { waiterOf } from '../../../src/mcp/lock-ids.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
@@ -214,7 +214,7 @@ test.each([
 });
 
 test('metrics that need no token keep the names of queues secret', async () => {
-  const names = vi.spyOn(TaskIndex.prototype, 'names', 'get').mockReturnValue(['payroll']);
+  const names = vi.spyOn(QueueCopies.prototype, 'names', 'get').mockReturnValue(['payroll']);
   onTestFinished(() => names.mockRestore());
   expect(String((await ask(node.port, 'GET', '/metrics')).body)).not.toContain('payroll');
 });

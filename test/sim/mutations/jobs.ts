@@ -1,11 +1,19 @@
 // Deliberate bugs in counters and queues.
 import { ConditionalWriter } from '../../../src/consensus/conditional-writer.js';
 import { Tickets } from '../../../src/jobs/forwarding/tickets.js';
+import { Draft } from '../../../src/jobs/log/draft.js';
+import { HeadGuard } from '../../../src/jobs/log/head-guard.js';
+import { LogRoom } from '../../../src/jobs/log/log-room.js';
+import { QueueLog } from '../../../src/jobs/log/queue-log.js';
+import { Conversion } from '../../../src/jobs/older/conversion.js';
 import { Queues } from '../../../src/jobs/queues/queues.js';
+import { INVARIANTS } from '../oracle/invariant.js';
 import { ONE_OUTCOME } from '../scenarios/jobs/endings.js';
+import { ALL_DONE } from '../scenarios/jobs/jobs.js';
+import { UPGRADED } from '../scenarios/jobs/upgrade.js';
 import { ONE_LEASE } from '../scenarios/jobs/working.js';
 import { MODELS } from '../scenarios/programs/subject.js';
-import { both, type Mutation, method } from './patch.js';
+import { both, getter, type Mutation, method } from './patch.js';
 import { withoutReceipts } from './programs.js';
 
 export const JOBS: readonly Mutation[] = [
@@ -49,6 +57,50 @@ export const JOBS: readonly Mutation[] = [
           return typeof value === 'string' ? value : { ...value, holdSeconds: 0 };
         },
       }),
+    ),
+  },
+  {
+    name: 'voters-accept-heads-without-their-ancestors',
+    caughtBy: INVARIANTS.segments,
+    scenario: 'jobs',
+    plant: method(HeadGuard, 'verdictOn', (_, verdictOn, step, own) => verdictOn(step, own) && 'fits'),
+  },
+  {
+    name: 'a-lost-segment-stays-folded',
+    caughtBy: ALL_DONE,
+    scenario: 'crowded-jobs',
+    plant: method(Draft, 'undo', () => undefined),
+  },
+  {
+    name: 'cleaning-drops-live-rows',
+    caughtBy: ALL_DONE,
+    scenario: 'crowded-jobs',
+    plant: method(QueueLog, 'segments', (_, segments) => [...segments()].slice(-50)),
+  },
+  {
+    name: 'a-full-voter-never-cleans',
+    caughtBy: ALL_DONE,
+    scenario: 'crowded-jobs',
+    plant: both(
+      getter(LogRoom, 'needsCleaning', () => false),
+      method(Draft, 'write', (_, write, row, purpose) => (purpose === 'upkeep' ? undefined : write(row, purpose))),
+    ),
+  },
+  {
+    name: 'a-conversion-trusts-its-own-keys',
+    caughtBy: UPGRADED,
+    scenario: 'queue-upgrade',
+    plant: both(
+      method(Conversion, 'survey', () => Promise.resolve(true)),
+      method(Conversion, 'hasUnconverted', (self, _, queue, head) => self.hasKeysOf(queue) && !head?.convertedMs),
+    ),
+  },
+  {
+    name: 'a-conversion-ends-the-leases',
+    caughtBy: UPGRADED,
+    scenario: 'queue-upgrade',
+    plant: method(Draft, 'write', (_, write, row, purpose) =>
+      write(purpose === 'upkeep' ? { ...row, standing: { ...row.standing, dueMs: 0 } } : row, purpose),
     ),
   },
 ];

@@ -2,12 +2,12 @@
 
 import { ValueChanges } from '../../../src/api/calls/value-changes.js';
 import { Lookups } from '../../../src/cluster/calls/lookups.js';
+import { ConditionalWriter, type UpdateOutcome } from '../../../src/consensus/conditional-writer.js';
 import { Receipts } from '../../../src/consensus/deciding/receipts.js';
 import { LoopLag } from '../../../src/gossip/peers/loop-lag.js';
 import { SilentPeers } from '../../../src/gossip/peers/silent-peers.js';
-import type { CallOf } from '../../../src/jobs/calls.js';
 import { Coordinator } from '../../../src/jobs/forwarding/coordinator.js';
-import { Queues } from '../../../src/jobs/queues/queues.js';
+import { splitLogKey } from '../../../src/jobs/log/log-keys.js';
 import { NO_FALSE_END } from '../scenarios/programs/sleep.js';
 import { MODELS } from '../scenarios/programs/subject.js';
 import { both, getter, type Mutation, method, type Plant } from './patch.js';
@@ -19,13 +19,10 @@ const ignoreDeadlines = method(ValueChanges, 'start', (_, start, change, ...rest
   start({ ...change, attempt: { deadline: undefined, requestId: change.attempt.requestId } }, ...rest),
 );
 
-/** The survey is private. So a `clear` passes the coordinator as `stats`, which has all its other checks. */
-const skipSurvey = both(
-  method(Coordinator, 'run', (_, run, call) =>
-    run(call.kind === 'clear' ? ({ kind: 'stats', queue: call.queue, clear: call } as CallOf<'stats'>) : call),
-  ),
-  method(Queues, 'run', (_, run, call) => run('clear' in call ? (call.clear as CallOf<'clear'>) : call)),
-);
+const trustMissingHead = method(ConditionalWriter, 'update', async (_, update, key, sound) => {
+  const isKept = sound.isLikelyKept && splitLogKey(key) !== undefined && sound.plan(undefined) === 'keep';
+  return isKept ? ({ kind: 'kept', present: undefined } as UpdateOutcome) : update(key, sound);
+});
 
 export const PROGRAMS: readonly Mutation[] = [
   {
@@ -71,7 +68,7 @@ export const PROGRAMS: readonly Mutation[] = [
     name: 'clear-misses-a-confirmed-task',
     caughtBy: MODELS.tasks,
     scenario: 'clear-after-missed-add',
-    plant: skipSurvey,
+    plant: trustMissingHead,
   },
   {
     name: 'a-woken-node-trusts-its-copies',

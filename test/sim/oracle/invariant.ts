@@ -42,6 +42,7 @@ export const INVARIANTS = {
   noRollback: 'a node never goes back to an older root list',
   history: 'client results match the order of versions',
   registers: 'conditional writes to a key have a single order',
+  segments: "a queue's head moves only once a majority stores its segment",
   health: '"healthy" means that every kind of call works',
   advice: 'the advice of status restores the cluster',
   openWrites: 'writes get 201 while most roots run',

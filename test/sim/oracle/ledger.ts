@@ -1,5 +1,7 @@
 import type { Entry } from '../../../src/basics/entry.js';
+import { isReservedKey } from '../../../src/basics/reserved-keys.js';
 import { isDeletion } from '../../../src/basics/version.js';
+import { splitLogKey } from '../../../src/jobs/log/log-keys.js';
 import type { PutOutcome } from '../../../src/ports/store.js';
 import { isDoubted as isDoubtedBy } from '../../../src/replication/purge/rule.js';
 import { compareVersions } from '../../support/history/version-order.js';
@@ -161,12 +163,16 @@ export class Ledger {
     }
   }
 
-  /** A node that has missed a purge drops the doubted copies that its partner lacks. */
+  /**
+   * A node that has missed a purge drops the doubted copies that its partner lacks. Every node drops the segments that a
+   * queue no longer needs. The `jobs` scenarios check that no task goes with them.
+   */
   #dropping(node: SimNode, key: string): void {
     const copy = this.copy(node, key);
     const { cluster, state } = node.core;
     const isDoubted = copy && isDoubtedBy({ key, version: copy.version }, cluster.applier.purges.stamp);
-    if (isDoubted && state.now.isBehind) this.#holdings.get(node)?.delete(key);
+    if ((isDoubted && state.now.isBehind) || (isReservedKey(key) && splitLogKey(key)))
+      this.#holdings.get(node)?.delete(key);
   }
 
   end(node: SimNode): void {

@@ -9,6 +9,7 @@ import { EvictionTakesEvidence } from './evictions.js';
 import { ClientsSeeOneOrder } from './history.js';
 import type { Invariant } from './invariant.js';
 import { Cast, isOurs, Ledger } from './ledger.js';
+import { HeadsWaitForSegments } from './logs.js';
 import { GoodbyesAreBelieved, RemovedStayAway, TableKeepsItsRules } from './members.js';
 import { Acquaintances, CarriedQuorumIsHeld, QuorumIsHeld, WritesAreAnswered } from './quorum.js';
 import { KeysAreRegisters } from './registers.js';
@@ -25,7 +26,14 @@ const SCAN_INTERVAL_MS = 1000;
 type InvariantClass = new (...parts: never[]) => Invariant;
 
 /** The invariants that assume nothing about clusters or quorums. */
-const ALWAYS: readonly InvariantClass[] = [StoredIsKept, VersionsAreNames, ValuesAreGenuine, BoundsHold, AttachedToOne];
+const ALWAYS: readonly InvariantClass[] = [
+  StoredIsKept,
+  VersionsAreNames,
+  ValuesAreGenuine,
+  BoundsHold,
+  AttachedToOne,
+  HeadsWaitForSegments,
+];
 
 function only(kinds: readonly InvariantClass[], invariants: readonly Invariant[]): readonly Invariant[] {
   return invariants.filter((invariant) => kinds.some((kind) => invariant instanceof kind));
@@ -90,6 +98,7 @@ export class Oracle implements WorldObserver {
       new ValuesAreGenuine(world),
       new RootListsAreTrusted(world),
       this.registers,
+      new HeadsWaitForSegments(world),
     ];
     this.#invariants = isUnrestricted ? only(ALWAYS, all) : all;
     const reattachment = new Reattachment(world, tree);

@@ -9,7 +9,8 @@ import { crashOfEach, majorityCrash, restartStorm, returnBehind, returnCollides,
 import { mixed, rough } from './drawn.js';
 import { cleanStart, enclaves, fullStorage, joinStorm } from './gatherings.js';
 import { healing } from './healing.js';
-import { jobs } from './jobs/jobs.js';
+import { crowdedJobs, jobs } from './jobs/jobs.js';
+import { queueUpgrade } from './jobs/upgrade.js';
 import { lyingVolunteer } from './liar/lying-volunteer.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
@@ -140,7 +141,19 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs, minority, lockRaces, unequal, lyingVolunteer, addresses, SLOW_NODES, oneFailure);
+  .concat(
+    lostMachines,
+    programs,
+    minority,
+    lockRaces,
+    unequal,
+    lyingVolunteer,
+    addresses,
+    SLOW_NODES,
+    oneFailure,
+    crowdedJobs,
+    queueUpgrade,
+  );
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

@@ -93,6 +93,8 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   'client-sleeps': [4, 30],
   'node-sleeps': [4, 30],
   jobs: [3, 10],
+  'crowded-jobs': [3, 20],
+  'queue-upgrade': [4, 20],
   'tree-small': [5, 40],
   purges: [3, 30],
   'one-failure': [2, 15],

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { PLACE_PREFIX } from '../../../src/basics/reserved-keys.js';
 import type { JobParts } from '../../../src/jobs/cluster-for-jobs.js';
-import { markOf } from '../../../src/jobs/queues/receipts.js';
+import { markOf } from '../../../src/jobs/tasks/receipts.js';
 import { Places } from '../../../src/jobs/waiting/places.js';
 
 const LINE = 'klock';

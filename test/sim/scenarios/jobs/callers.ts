@@ -54,7 +54,11 @@ export class Callers {
       node?.process.input(async () => {
         const { outcome, waitedMs } = await serve(node, call);
         world.count(`${call.kind} ${outcome.kind}`);
-        world.note('job', `${JSON.stringify({ ...call, data: undefined })} → ${outcome.kind}`, node.id);
+        world.note(
+          'job',
+          `${JSON.stringify({ ...call, data: undefined, calls: undefined })} → ${outcome.kind}`,
+          node.id,
+        );
         world.after(0, () => resolve({ outcome, startMs: sentMs + waitedMs }));
       });
     });

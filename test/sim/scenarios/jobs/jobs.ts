@@ -1,5 +1,6 @@
 import { MAX_TASK_BYTES } from '../../../../src/jobs/calls.js';
 import type { Rng } from '../../../../src/ports/ports.js';
+import type { World } from '../../world/world.js';
 import { reached, running, type Seat, SimCluster } from '../cluster.js';
 import { between, chance, pick } from '../random.js';
 import type { Scenario } from '../scenario.js';
@@ -9,7 +10,12 @@ import { Endings } from './endings.js';
 import { outage } from './outage.js';
 import { Working } from './working.js';
 
+export const ALL_DONE = 'counters work, and every confirmed task is done or set aside';
+
 const RECOVERY_MS = 90_000;
+const CROWDED_BYTES = 600_000;
+/** After this long, the workers have made room for the task that probes the end of an outage. */
+const DRAINING_MS = 10_000;
 
 /** One worker for each. The longest lease outlasts a restart. */
 const LEASES_SECONDS = [3, 3, 3, 3, 3, 15];
@@ -77,53 +83,72 @@ export const jobs: Scenario = {
   name: 'jobs',
   summary: 'counters and a queue on 3 to 9 nodes and a transient, with crashes, partitions, restarts and dying workers',
   isUnrestricted: true,
-  play: async (world) => {
-    const rng = world.fork('jobs');
-    const cluster = await running(
-      new SimCluster(world, { haveDisks: chance(rng, 0.7) }),
-      pick(rng, [3, 4, 5, 5, 9]) ?? 5,
-    );
-    cluster.addTransients(1);
-    await cluster.startAll();
-    await recovered(cluster);
-    const callers = new Callers(world);
-    const counters = [new Counting(callers, 'counter/open'), new Counting(callers, 'counter/limited', 200)] as const;
-    const working = new Working(callers);
-    for (const counter of [...counters, ...counters, ...counters]) void counter.run();
-    for (let count = 0; count < 2; count++) void working.produce();
-    for (const seconds of LEASES_SECONDS) void working.work(seconds);
-    const endings = new Endings(callers);
-    void endings.run();
-    const load = world.fork('load');
-    for (let faults = 0; faults < 4; faults++) {
-      await world.run(between(rng, 500, 3000));
-      const first = cluster.members[0]?.core.cluster.listChanger.list?.voters[0];
-      const victim = chance(rng, 0.6) ? cluster.seats.find(({ id }) => id === first?.id) : pick(rng, cluster.seats);
-      if (chance(load, 0.12)) await rush(callers, counters, working, load);
-      if (victim) await pick(rng, FAULTS)?.(cluster, victim, rng);
-      await recovered(cluster);
-    }
-    const outages = world.fork('outage');
-    if (chance(outages, 0.5)) {
-      await world.run(between(outages, 500, 3000));
-      callers.outage.fromMs = world.elapsedMs;
-      await outage(cluster, callers, counters[0], outages);
-      callers.outage.untilMs = world.elapsedMs;
-      await world.run(5000);
-    }
-    working.isAdding = false;
-    endings.isRunning = false;
-    for (const counter of counters) counter.isRunning = false;
-    await world.run(10_000);
-    let isOver = false;
-    void finish(callers, counters, working).then(() => {
-      isOver = true;
-    });
-    await reached(world, 'counters work, and every confirmed task is done or set aside', () => isOver, RECOVERY_MS);
-    working.checkLeases();
-    await world.run(0);
-  },
+  play: (world) => play(world, false),
 };
+
+export const crowdedJobs: Scenario = {
+  name: 'crowded-jobs',
+  summary: 'like jobs, but lists of large tasks keep the nodes full, so that they must clean their log to work',
+  isUnrestricted: true,
+  play: (world) => play(world, true),
+};
+
+async function play(world: World, isCrowded: boolean): Promise<void> {
+  const rng = world.fork('jobs');
+  const options = { haveDisks: chance(rng, 0.7), config: isCrowded ? { maxStorageBytes: CROWDED_BYTES } : {} };
+  const cluster = await running(
+    new SimCluster(world, options),
+    pick(rng, isCrowded ? [3, 3, 5] : [3, 4, 5, 5, 9]) ?? 5,
+  );
+  cluster.addTransients(1);
+  await cluster.startAll();
+  await recovered(cluster);
+  const callers = new Callers(world);
+  const counters = [new Counting(callers, 'counter/open'), new Counting(callers, 'counter/limited', 200)] as const;
+  const working = new Working(callers);
+  for (const counter of [...counters, ...counters, ...counters]) void counter.run();
+  for (let count = 0; count < 2; count++) void working.produce();
+  for (const seconds of LEASES_SECONDS) void working.work(seconds);
+  const endings = new Endings(callers);
+  // Each of its tasks has a queue of its own, and together they would fill a small node for good.
+  if (isCrowded) void working.crowd();
+  else void endings.run();
+  await strike(cluster, rng, (load) => (isCrowded ? undefined : rush(callers, counters, working, load)));
+  working.isCrowding = false;
+  const outages = world.fork('outage');
+  if (chance(outages, 0.5)) {
+    await world.run(between(outages, 500, 3000) + (isCrowded ? DRAINING_MS : 0));
+    callers.outage.fromMs = world.elapsedMs;
+    await outage(cluster, callers, counters[0], outages);
+    callers.outage.untilMs = world.elapsedMs;
+    await world.run(5000);
+  }
+  working.isAdding = false;
+  endings.isRunning = false;
+  for (const counter of counters) counter.isRunning = false;
+  await world.run(10_000);
+  let isOver = false;
+  void finish(callers, counters, working).then(() => {
+    isOver = true;
+  });
+  await reached(world, ALL_DONE, () => isOver, RECOVERY_MS);
+  working.checkLeases();
+  await world.run(0);
+}
+
+/** Causes four faults, one after the other. Some start during a rush of calls. */
+async function strike(cluster: SimCluster, rng: Rng, rush: (load: Rng) => Promise<void> | undefined): Promise<void> {
+  const { world } = cluster;
+  const load = world.fork('load');
+  for (let faults = 0; faults < 4; faults++) {
+    await world.run(between(rng, 500, 3000));
+    const first = cluster.members[0]?.core.cluster.listChanger.list?.voters[0];
+    const victim = chance(rng, 0.6) ? cluster.seats.find(({ id }) => id === first?.id) : pick(rng, cluster.seats);
+    if (chance(load, 0.12)) await rush(load);
+    if (victim) await pick(rng, FAULTS)?.(cluster, victim, rng);
+    await recovered(cluster);
+  }
+}
 
 /** Sends one node more calls than it starts at once. Returns while some may still be running. */
 async function rush(callers: Callers, counters: readonly Counting[], working: Working, rng: Rng): Promise<void> {

@@ -1,8 +1,6 @@
-import type { Entry } from '../../../../src/basics/entry.js';
-import type { JobCall } from '../../../../src/jobs/calls.js';
-import { decodeTask, nameOfTask } from '../../../../src/jobs/queues/task.js';
+import type { CallOf, JobCall, OutcomeOf } from '../../../../src/jobs/calls.js';
 import type { SimNode } from '../../world/node.js';
-import { chance } from '../random.js';
+import { between, chance } from '../random.js';
 import type { Callers } from './callers.js';
 
 export const ONE_LEASE = 'a task has one lease at a time, and none after it is done';
@@ -24,6 +22,7 @@ interface Lease {
 /** Producers and workers of one queue. Some workers fail, stall or die. */
 export class Working {
   isAdding = true;
+  isCrowding = true;
   readonly #callers: Callers;
   /** When each confirmed task was sent. */
   readonly #confirmed = new Map<string, number>();
@@ -42,6 +41,26 @@ export class Working {
     }
   }
 
+  /** Adds lists faster than the workers finish them. Some tasks have a long delay, which keeps old segments in use. */
+  async crowd(): Promise<void> {
+    const callers = this.#callers;
+    const { rng, world } = callers;
+    const newTask = (): CallOf<'add'> => {
+      const id = callers.newId();
+      const data = Buffer.from(id.padEnd(between(rng, 0, 10_000)));
+      const delayMs = chance(rng, 0.05) ? 30_000 : 0;
+      return { kind: 'add', queue, id, requestId: id, data, ttlSeconds: 3600, delayMs, maxAttempts };
+    };
+    while (this.isCrowding) {
+      const sentMs = world.elapsedMs;
+      const calls = Array.from({ length: 6 }, newTask);
+      const { outcome } = await callers.call({ kind: 'list', queue, calls });
+      for (const [at, { id }] of calls.entries())
+        if (outcome.kind === 'list' && outcome.outcomes[at]?.kind === 'added') this.#confirmed.set(id, sentMs);
+      await callers.pause(0, 300);
+    }
+  }
+
   async add(bytes: number, node?: SimNode): Promise<void> {
     const { rng, world } = this.#callers;
     const [id, sentMs] = [this.#callers.newId(), world.elapsedMs];
@@ -50,7 +69,7 @@ export class Working {
     const call = { kind: 'add', queue, ...task, delayMs: chance(rng, 0.2) ? 1500 : 0 } as const;
     const origin = node ?? this.#callers.anyNode();
     const nowMs = origin?.core.clock.clusterMs() ?? 0;
-    const first = { ...call, draftMs: Math.max(0, nowMs - 1000), untilMs: nowMs + 5000 };
+    const first = { ...call, untilMs: nowMs + 5000 };
     // A proxy may send the first attempt twice, and the client gets only one answer.
     if (chance(rng, 0.3)) void this.#callers.pause(0, 2000).then(() => this.#callers.call(first));
     let { outcome } = await this.#callers.call(first, origin);
@@ -62,8 +81,8 @@ export class Working {
     for (;;) {
       const leaseId = this.#callers.newId();
       const { outcome, startMs } = await this.#settled({ kind: 'take', queue, leaseId, leaseSeconds });
-      if (outcome.entry === undefined) await this.#callers.pause(50, 200);
-      else await this.#handle(outcome.entry, leaseId, leaseSeconds, startMs);
+      if (outcome.kind === 'leased') await this.#handle(outcome, leaseId, leaseSeconds, startMs);
+      else await this.#callers.pause(50, 200);
     }
   }
 
@@ -106,13 +125,12 @@ export class Working {
     }
   }
 
-  async #handle(entry: Entry, leaseId: string, leaseSeconds: number, startMs: number): Promise<void> {
+  async #handle(task: OutcomeOf<'leased'>, leaseId: string, leaseSeconds: number, startMs: number): Promise<void> {
     const { world, rng } = this.#callers;
-    const { id = '' } = nameOfTask(entry.key) ?? {};
-    const { attempts = 0, data = [] } = decodeTask(entry) ?? {};
+    const { id, attempts, fence, data = [] } = task;
     if (Buffer.from(data).toString().trimEnd() !== id) this.#violated(id, 'its data has changed');
     const untilMs = startMs + leaseSeconds * 1000;
-    const lease: Lease = { fence: entry.version.ms, attempts, fromMs: world.elapsedMs, untilMs, isDone: false };
+    const lease: Lease = { fence, attempts, fromMs: world.elapsedMs, untilMs, isDone: false };
     this.#leases.set(id, [...(this.#leases.get(id) ?? []), lease]);
     while (chance(rng, 0.2)) {
       await this.#callers.pause(0, 2000);
