@@ -166,7 +166,7 @@ def scripted(*answers, before=(), timeout=10):
 
 
 def forms(requests):
-    return [("list" if each["tasks"] else "add") + ("!" if "first" in each else "") for each in requests]
+    return ["list" if each["tasks"] else "add" for each in requests]
 
 
 def add_together(queue, count, meanwhile=None):
@@ -191,14 +191,12 @@ def redirect(handler):
 
 
 class Attempts(unittest.TestCase):
-    """In the expected forms, "!" stands for `first=true`."""
-
-    def test_only_the_first_request_of_a_generated_id_is_marked(self):
+    def test_a_repeated_add_keeps_its_request_id(self):
         for failure in ((504, {}, "Unknown"), (429, {"Retry-After": 0}, "Busy"), redirect):
             with self.subTest(failure), scripted(failure, OK) as (queue, requests):
                 queue.add("x")
                 queue.add("x", id="mine")
-                self.assertEqual(forms(requests), ["add!", "add", "add"])
+                self.assertEqual(forms(requests), ["add", "add", "add"])
                 self.assertEqual(requests[0]["request_id"], requests[1]["request_id"])
 
     def test_a_list_is_sent_once(self):
@@ -206,7 +204,7 @@ class Attempts(unittest.TestCase):
         for failure in ((504, {}, "Unknown"), (429, {"Retry-After": 0}, "Busy"), late, redirect, (200, {}, "{")):
             with self.subTest(failure), scripted(failure, OK) as (queue, requests):
                 results = queue.add_many([1, 2])
-                self.assertEqual(forms(requests), ["list!", "add", "add"])
+                self.assertEqual(forms(requests), ["list", "add", "add"])
                 for sent in (requests[0]["tasks"], requests[1:]):
                     self.assertEqual([each["request_id"] for each in sent], [result.id for result in results])
 
@@ -215,9 +213,9 @@ class Attempts(unittest.TestCase):
         for failure in failures:
             with self.subTest(failure), scripted(for_lists(failure)) as (queue, requests):
                 results = add_together(queue, 3)
-                self.assertCountEqual(forms(requests), ["add!", "list!", "add", "add"])
-                repeated = [each["request_id"] for each in requests if "first" not in each]
-                self.assertCountEqual(repeated, [result.id for result in results[1:]])
+                self.assertCountEqual(forms(requests), ["add", "list", "add", "add"])
+                singles = [each["request_id"] for each in requests if not each["tasks"]]
+                self.assertCountEqual(singles, [result.id for result in results])
 
     def test_cancelling_one_add_leaves_the_others_of_its_list(self):
         arrived, cancelled = threading.Event(), threading.Event()
@@ -232,7 +230,7 @@ class Attempts(unittest.TestCase):
         with scripted(held) as (queue, requests):
             results = add_together(queue, 3, cancel)
         self.assertIsInstance(results[1], asyncio.CancelledError)
-        self.assertEqual((results[2].added, sorted(forms(requests))), (True, ["add!", "list!"]))
+        self.assertEqual((results[2].added, sorted(forms(requests))), (True, ["add", "list"]))
 
     def test_an_add_that_is_cancelled_before_its_list_leaves_is_never_sent(self):
         for turns in (1, 3):
@@ -244,7 +242,7 @@ class Attempts(unittest.TestCase):
 
             with self.subTest(turns), scripted(OK) as (queue, requests):
                 self.assertTrue(add_together(queue, 3, cancel)[2].added)
-                self.assertEqual(forms(requests), ["add!", "add!"])
+                self.assertEqual(forms(requests), ["add", "add"])
 
     def test_concurrent_adds_fail_if_no_node_is_reachable(self):
         with dead_node() as dead, connect(dead) as client:
@@ -254,7 +252,7 @@ class Attempts(unittest.TestCase):
     def test_splits_by_count_and_passes_a_dead_node(self):
         with dead_node() as dead, scripted(listing(*[201] * 100), OK, before=[dead]) as (queue, requests):
             self.assertTrue(all(result.added for result in queue.add_many(range(101))))
-        self.assertEqual(forms(requests), ["list!", "add!"])
+        self.assertEqual(forms(requests), ["list", "add"])
 
     def test_a_task_in_doubt_waits_for_the_deadline_and_stays_in_doubt(self):
         for answer, added in ((listing(201, 504, 507), [True, None, False]), ((504, {}, "Unknown"), [None] * 3)):
@@ -266,6 +264,13 @@ class Attempts(unittest.TestCase):
                 self.assertGreater(requests[1]["span"][0], until_ms)
                 self.assertGreaterEqual(1000 * requests[1]["at"], until_ms - 1)
 
+    def test_a_task_without_room_is_not_repeated_behind_a_later_task(self):
+        with scripted(listing(507, 201, 507), OK) as (queue, requests):
+            results = failed_results(queue, [1, 2, 3])
+        self.assertEqual([result.added for result in results], [False, True, True])
+        self.assertIsInstance(results[0].error, repram.Full)
+        self.assertEqual([each["request_id"] for each in requests[1:]], [results[2].id])
+
     def test_the_age_of_a_task_in_doubt_includes_the_list(self):
         def slowly(_):
             ahead.start()
@@ -275,7 +280,7 @@ class Attempts(unittest.TestCase):
         self.addCleanup(ahead.stop)
         with scripted(slowly, OK) as (queue, requests):
             results = failed_results(queue, [1, NewTask(2, id="mine")])
-        self.assertEqual(([result.added for result in results], forms(requests)), ([None, True], ["list!", "add"]))
+        self.assertEqual(([result.added for result in results], forms(requests)), ([None, True], ["list", "add"]))
 
     def test_names_the_path_if_a_proxy_rejects_a_list(self):
         class Strict(way_to_node()):

@@ -1,4 +1,4 @@
-"""Adds one task. See "New tasks" in src/jobs/README.md."""
+"""Adds one task."""
 
 from __future__ import annotations
 
@@ -63,11 +63,8 @@ class Add:
 
     async def send(self) -> Added:
         """Only for a task that has never been sent."""
-        call = self._call()
-        if call.has_generated_id:
-            call.retry_path, call.path = call.path, f"{call.path}&first=true"
         first = partial(ask_together, self._queue, "add", self.parameters)
-        return self.result_in(await self._queue.settle(call, self.doubt_text, first=first))
+        return self.result_in(await self._queue.settle(self._call(), self.doubt_text, first=first))
 
     async def repeat(self, earlier: Optional[EarlierAttempt]) -> Added:
         """`earlier` is set if the request that has carried this task may have added it."""

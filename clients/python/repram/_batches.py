@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Any, Dict, List, Mapping, Optional, Union
 
 from ._error_codes import code_of_refusal
-from ._errors import ClientError, Ended, Refused, may_have_happened, with_code
+from ._errors import ClientError, Ended, Full, Refused, may_have_happened, with_code
 from ._io import TICK, Asyncio, Limits, is_done_within
 from ._queue_calls import MAX_TASK_BYTES, QueueCalls
 from ._request import Answer, Call, EarlierAttempt
@@ -40,7 +40,7 @@ class TaskList:
     """One request to `add-many` or `done-many`. `verb` is the single call's."""
 
     def __init__(self, queue: QueueCalls, verb: str, limits: Limits):
-        self.call = queue.post(f"{verb}-many", limits, first="true" if verb == "add" else None)
+        self.call = queue.post(f"{verb}-many", limits)
         self.call.is_once = True
         # Why the whole request failed.
         self.error: Optional[ClientError] = None
@@ -48,6 +48,7 @@ class TaskList:
         self._nodes = queue.calls.nodes
         self._age = self._nodes.deadlines.stopwatch()
         self._count = self._bytes = 0
+        self._results: List[Any] = []
 
     def reserve(self, item: str) -> bool:
         """Returns `False` if the list has no room for the item. The first item always fits."""
@@ -67,7 +68,20 @@ class TaskList:
         except ClientError as error:
             self.error = error
             return [self.doubt(error) if self.call.is_in_doubt else None] * len(items)
-        return [self._outcome_of(result) for result in _results_in(answer.body, len(items))]
+        self._results = _results_in(answer.body, len(items))
+        return [self._outcome_of(result) for result in self._results]
+
+    def overtaken(self) -> Dict[int, ClientError]:
+        """
+        Returns the errors of the tasks that found the nodes full although a later task was added, by their position. A
+        repeat would add them out of order.
+        """
+        last_added = max((at for at, result in enumerate(self._results) if result["status"] == 201), default=0)
+        return {
+            at: with_code(Full(result.get("error", ""), 507), code_of_refusal(507, result.get("code")))
+            for at, result in enumerate(self._results[:last_added])
+            if result["status"] == 507
+        }
 
     def doubt(self, error: ClientError) -> EarlierAttempt:
         return EarlierAttempt(error, self._age, self.call.deadline)
@@ -143,7 +157,6 @@ class _Batch:
         outcome = self._outcomes[id(call)] if self._outcomes else self._list.doubt(Ended("its request was cancelled"))
         if isinstance(outcome, Answer):
             return outcome
-        call.path = call.retry_path or call.path
         if outcome is None:
             call.spent = call.clock.now() - began
         else:

@@ -671,7 +671,7 @@ class Nodes:
                     await self._discard_if_stray(url, call, connection)
                 return connection, response
             connection.wire.close()
-            target, call.path = place, call.retry_path or call.path
+            target = place
             moves += 1
 
     async def _discard_if_stray(self, url: str, call: Call, connection: Connection) -> None:

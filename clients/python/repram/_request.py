@@ -132,8 +132,6 @@ class Call:
     """The caller can recognize its own value, so the write can be repeated without a request id."""
     repeat_path: str = ""
     """Replaces `path` once the call is in doubt."""
-    retry_path: str = ""
-    """Replaces `path` after the first attempt, whatever its result."""
     is_once: bool = False
     """The call ends once it has been sent, because the caller has its own way to go on."""
     earlier: Optional[EarlierAttempt] = None

@@ -178,7 +178,6 @@ class Retries:
                 # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing
                 # immediately would be retried forever.
                 self.end += min(call.waits, call.clock.now() - asked)
-                call.path = call.retry_path or call.path
                 if not await self._recover(url, attempt, error) or (call.is_once and call.deadline):
                     raise
         raise self._summary()

@@ -139,9 +139,12 @@ class _Batch:
         results: List[Result] = []
         moved_at = now()
         given_up: Optional[ClientError] = None
-        for add, outcome in zip(adds, outcomes):
+        overtaken = self._list.overtaken()
+        for at, (add, outcome) in enumerate(zip(adds, outcomes)):
             if isinstance(outcome, Answer):
                 results.append(add.result_in(outcome))
+            elif at in overtaken:
+                results.append(_failed(add.id, overtaken[at]))
             elif given_up is None:
                 results.append(result := await _alone(add, outcome, is_new))
                 if not _is_outage(result):

@@ -245,13 +245,10 @@ function hasOthers({ urls, reach }: CallTerms, { fault }: Failure): boolean {
 }
 
 function afterFault(call: Progress, { failure: { fault }, attempt }: Failing, nowMs: number): Progress {
-  // After any other refusal, a proxy may have sent a second copy.
-  const isUnsent = fault === 'unsent' || fault === 'needs-http';
-  const request = isUnsent ? call.request : (call.request.retry ?? call.request);
   // A long poll's wait doesn't count toward the timeout. A node that refuses at once gains no time.
   const { startMs, ms } = attempt;
-  const endMs = request.untilMs === undefined ? call.endMs : Math.min(startMs + ms, call.endMs + nowMs - startMs);
-  return { ...call, request, endMs, setback: fault === 'denied' || call.setback === 'denial' ? 'denial' : 'fault' };
+  const endMs = call.request.untilMs === undefined ? call.endMs : Math.min(startMs + ms, call.endMs + nowMs - startMs);
+  return { ...call, endMs, setback: fault === 'denied' || call.setback === 'denial' ? 'denial' : 'fault' };
 }
 
 /** Notes an attempt that may take effect until `deadline`. */

@@ -55,8 +55,6 @@ export interface NodeRequest {
   readonly lastTry?: AbortSignal | undefined;
   /** Returns the request to send after an unknown outcome, if that differs. */
   readonly repeat?: (() => NodeRequest) | undefined;
-  /** Set if this request may arrive only once. If it may have arrived, the call goes on with `retry`. */
-  readonly retry?: NodeRequest | undefined;
   /** Ends the call once an attempt may have taken effect, because the caller has its own way to go on. */
   readonly isOnce?: boolean | undefined;
   /** Set if another request has already carried this call, and may have taken effect. */

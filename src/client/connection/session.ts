@@ -19,6 +19,8 @@ import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './
 
 /** An idle session is closed after this time. Keep it short, because an open session prevents Node.js from exiting. */
 const IDLE_MS = 300;
+/** The same after `keepOpen`. A node that needs room may close a session that has been idle for 10 s. */
+const KEPT_IDLE_MS = 4000;
 
 /** Maximum number of concurrent long polls. This leaves half of a session's capacity for other calls. */
 const MAX_HELD = 512;
@@ -68,7 +70,8 @@ export class Session {
   /** The long polls that the node hasn't answered, even if they were aborted. Bounded by `MAX_HELD`. */
   readonly #held = new Set<number>();
   readonly #batch = new CallBatch();
-  readonly #stopLooking: () => void;
+  #stopLooking: () => void;
+  #idleMs = IDLE_MS;
   #phase: 'opening' | 'open' | 'over' = 'opening';
   /** Set while calls are open and no message has come. */
   #endWatch: (() => void) | undefined;
@@ -158,7 +161,15 @@ export class Session {
 
   /** Tests override this to keep a session open. Stopping the ticks would also stop the connection checks. */
   get isIdle(): boolean {
-    return this.isOpen && this.#unusedMs > IDLE_MS;
+    return this.isOpen && this.#unusedMs > this.#idleMs;
+  }
+
+  /** Keeps the session open between bursts of calls, if it can do so without keeping the process alive. */
+  keepOpen(): void {
+    if (this.#idleMs === KEPT_IDLE_MS || this.#isInProcess || this.#socket.unref === undefined) return;
+    this.#idleMs = KEPT_IDLE_MS;
+    this.#stopLooking();
+    this.#stopLooking = every(TICK_MS, () => this.#look(), false);
   }
 
   close(): void {

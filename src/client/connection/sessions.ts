@@ -103,7 +103,7 @@ export class Sessions {
     if (attempt.mustUseHttp || !this.#isAllowed || !fitsSession(call)) return undefined;
     if (call.untilMs !== undefined)
       return this.#hold(waitMsOf(call), call.signal, (session) => this.#send(session, attempt));
-    const session = this.#sessions[0] ?? this.#openIfBusy();
+    const session = this.#sessions[0] ?? this.#openIfBusy(call);
     // In a burst, each call would otherwise open a connection of its own.
     if (this.#owner.http.calls >= BURST_CALLS) this.#inBurst = session;
     if (!session?.opensSoon || session !== this.#inBurst) return this.#sendIfFresh(session, attempt);
@@ -120,6 +120,7 @@ export class Sessions {
     const [{ call }, { canFailOver, deadlines }] = [attempt, this.#parts];
     const sent = sessionCallOf(call, this.#url, canFailOver);
     if (sent === undefined) return undefined;
+    if (isOnQueue(call)) session.keepOpen();
     session.setDeadline(attempt.stamp(deadlines));
     return session.ask(sent, attempt.leftMs, call.signal, attempt.requestId).then(unlessClosed);
   }
@@ -152,8 +153,10 @@ export class Sessions {
     return undefined;
   }
 
-  #openIfBusy(): Session | undefined {
-    if (this.isInProcess) return this.#open(0);
+  /** A list of tasks stands for many calls. */
+  #openIfBusy({ job }: NodeRequest): Session | undefined {
+    const isList = job?.operation === OPERATIONS.ADD_MANY || job?.operation === OPERATIONS.DONE_MANY;
+    if (this.isInProcess || isList) return this.#open(0);
     const nowMs = performance.now();
     if (nowMs - this.#sinceMs > BUSY_MS) [this.#sinceMs, this.#calls] = [nowMs, 0];
     return ++this.#calls >= BUSY_CALLS ? this.#open(0) : undefined;

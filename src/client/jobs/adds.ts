@@ -1,5 +1,4 @@
 import { checkOptions, delayText, taskId, wholeNumber } from '../arguments.js';
-import type { NodeRequest } from '../connection/node-request.js';
 import { reasonIn } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import {
@@ -11,7 +10,6 @@ import {
   OutcomeUnknown,
   outOfTime,
   TasksNotAdded,
-  withCode,
 } from '../errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
 import { jsonIn } from '../json-answers.js';
@@ -19,6 +17,7 @@ import { type Parameters, queryOf, randomId } from '../query.js';
 import { type AskedTtl, askedTtl, optionalLifetime, wantsExact } from '../ttls.js';
 import type { Added, AddManyOptions, AddOptions, FailedAdd, NewTask } from '../types.js';
 import { checkSize, encode } from './content.js';
+import { notSentAfter } from './ordered-repeats.js';
 import { type ListedCall, type QueueContext, queueRequest } from './requests.js';
 
 /** The nodes' limit. */
@@ -66,7 +65,7 @@ export class Adds {
   async one(value: unknown, options: AddOptions): Promise<Added> {
     const task = await this.#prepare(value, options);
     const send = (): Promise<ClientAnswer> => this.#context.batches.ask('ADD_MANY', this.#queue, task);
-    return this.#resultOf(task, this.#inTurn(options.signal, send));
+    return this.#resultOf(task, await this.#inTurn(options.signal, send));
   }
 
   /** Sends one request at a time, so that the tasks keep their order. */
@@ -109,12 +108,14 @@ export class Adds {
     const send = (): Promise<PromiseSettledResult<ClientAnswer>[]> =>
       Promise.allSettled(this.#context.batches.askSome('ADD_MANY', this.#queue, tasks));
     const answers = await this.#inTurn(signal, send).catch((reason) => [{ status: 'rejected', reason } as const]);
-    const resultAt = (answer: PromiseSettledResult<ClientAnswer>, at: number): Promise<Added | FailedAdd> => {
+    return answers.map((answer, at) => {
       const task = tasks[at] as Prepared;
-      const settled = answer.status === 'fulfilled' ? answer.value : Promise.reject(answer.reason);
-      return this.#resultOf(task, settled).catch((error: unknown) => failed(task.id, error));
-    };
-    return Promise.all(answers.map(resultAt));
+      try {
+        return answer.status === 'fulfilled' ? this.#resultOf(task, answer.value) : failed(task.id, answer.reason);
+      } catch (error) {
+        return failed(task.id, error);
+      }
+    });
   }
 
   async #prepare(value: unknown, options: AddOptions): Promise<Prepared> {
@@ -135,19 +136,13 @@ export class Adds {
       'task',
       await encode({ cipher: this.#context.cipher, queue: this.#queue, id }, 'task', value),
     );
-    const request = this.#requestOf(asked, { body, signal });
-    const first = (): NodeRequest =>
-      Object.assign(this.#requestOf({ ...asked, first: 'true' }, request), { retry: request });
-    return { id, asked, request, first: asked.id === undefined ? first : undefined, parameters: () => asked };
+    const head = queueRequest('ADD', this.#queue, () => queryOf(asked), signal);
+    const request = Object.assign(head, { body, hasGeneratedId: asked.id === undefined });
+    return { id, asked, request, parameters: () => asked };
   }
 
-  #requestOf(parameters: Parameters, { body, signal }: Pick<NodeRequest, 'body' | 'signal'>): NodeRequest {
-    const head = queueRequest('ADD', this.#queue, () => queryOf(parameters), signal);
-    return Object.assign(head, { body, hasGeneratedId: parameters['id'] === undefined });
-  }
-
-  async #resultOf(task: Prepared, asking: ClientAnswer | Promise<ClientAnswer>): Promise<Added> {
-    const [{ ttlWarnings }, { asked }, answer] = [this.#context, task, await asking];
+  #resultOf({ asked }: Prepared, answer: ClientAnswer): Added {
+    const { ttlWarnings } = this.#context;
     const { id, added, ttl, result_ttl: resultTtl, time_limit: timeLimit } = jsonIn<AddedJson>(answer, 'added');
     const name = `${this.#queue}/${id}`;
     if (added) ttlWarnings.check('task', name, asked.ttl, ttl);
@@ -203,9 +198,5 @@ function outageIn(results: readonly (Added | FailedAdd)[]): ClientError | undefi
   const [first] = errors;
   if (!(first instanceof ClientError) || !errors.every((error) => isPassing(error) || isDenial(error)))
     return undefined;
-  const code = first instanceof OutcomeUnknown ? 'unavailable' : first.code;
-  return withCode(
-    new ClientError(`not sent, because the tasks before it failed: ${first.message}`, { cause: first }),
-    code,
-  );
+  return notSentAfter(first);
 }

@@ -4,11 +4,12 @@ import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import { mayHaveChanged } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
-import { isInterruption, OutcomeUnknown, Refused } from '../errors.js';
+import { isInterruption, OutcomeUnknown, Refused, refusalOf } from '../errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
 import { inlineJson, jsonIn } from '../json-answers.js';
-import { type Stopwatch, unlessAborted } from '../time.js';
+import { onAbort, type Stopwatch } from '../time.js';
 import { MAX_TASK_BYTES } from './content.js';
+import { OrderedRepeats } from './ordered-repeats.js';
 import { type ListedCall, type ListOperation, type Lists, queueRequest } from './requests.js';
 
 /** Leaves room for the last task's parameters. */
@@ -24,8 +25,17 @@ interface Result {
   readonly error?: string;
 }
 
-interface Waiting extends ListedCall {
-  readonly settle: (answer: Promise<ClientAnswer>) => void;
+interface Waiting {
+  readonly call: ListedCall;
+  readonly resolve: (answer: ClientAnswer | Promise<ClientAnswer>) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+interface SentList {
+  readonly age: Stopwatch;
+  /** When its timeout ends, on the monotonic clock. */
+  readonly endMs: number;
+  readonly repeats: Nodes | OrderedRepeats;
 }
 
 /** Continues the call at a position in a list. */
@@ -45,7 +55,7 @@ export class Batches implements Lists {
   }
 
   ask(operation: ListOperation, queue: string, call: ListedCall): Promise<ClientAnswer> {
-    if (!canShareWork()) return this.#askAlone(call);
+    if (!canShareWork()) return this.#nodes.ask(call.request);
     const name = `${operation} ${queue}`;
     const waiting = this.#waiting.get(name) ?? [];
     if (waiting.length === 0) {
@@ -54,82 +64,103 @@ export class Batches implements Lists {
         this.#waiting.delete(name);
         for (let at = 0; at < waiting.length; ) {
           const some = waiting.slice(at, at + MAX_TASKS_PER_REQUEST);
-          for (const answer of this.askSome(operation, queue, some, false)) waiting[at++]?.settle(answer);
+          const tasks = this.#tasksOf(some.map((each) => each.call));
+          if (tasks.length === 0) some[0]?.resolve(this.#nodes.ask(some[0].call.request));
+          else void this.#settle(some.slice(0, tasks.length), this.#send(operation, queue, tasks, this.#nodes));
+          at += Math.max(1, tasks.length);
         }
       });
     }
-    const { request, first, parameters } = call;
-    return new Promise((settle) => waiting.push({ request, first, parameters, settle }));
+    return join(waiting, call);
   }
 
-  askSome(
-    operation: ListOperation,
-    queue: string,
-    calls: readonly ListedCall[],
-    isOrdered = true,
-  ): readonly Promise<ClientAnswer>[] {
-    if (calls.length === 1) return calls.map((call) => this.#askAlone(call));
+  askSome(operation: ListOperation, queue: string, calls: readonly ListedCall[]): readonly Promise<ClientAnswer>[] {
+    const tasks = this.#tasksOf(calls);
+    if (tasks.length === 0) return calls.slice(0, 1).map(({ request }) => this.#nodes.ask(request));
+    const waiting: Waiting[] = [];
+    const answers = calls.slice(0, tasks.length).map((call) => join(waiting, call));
+    void this.#settle(waiting, this.#send(operation, queue, tasks, new OrderedRepeats(this.#nodes)));
+    return answers;
+  }
+
+  /** Encodes the first calls that fit into one request. Returns none if the first call must go alone. */
+  #tasksOf(calls: readonly ListedCall[]): readonly string[] {
+    if (calls.length === 1) return [];
+    const url = this.#nodes.urls[0] as string;
     const tasks: string[] = [];
     let bytes = 0;
     for (const { request, parameters } of calls) {
       const value = inlineJson(request.body ?? '');
       bytes += sizeOf(value, 0);
       if (bytes > MAX_LIST_BYTES || request.signal?.aborted) break;
-      const others = JSON.stringify(parameters(this.#nodes.urls[0] as string));
+      const others = JSON.stringify(parameters(url));
       bytes += sizeOf(others, 0) + 2;
       tasks.push(`{${value},${others.slice(1)}`);
     }
-    if (tasks.length === 0) return calls.slice(0, 1).map((call) => this.#askAlone(call));
-    const sent = this.#send(operation, queue, tasks);
-    let before: Promise<unknown> = sent;
-    return calls.slice(0, tasks.length).map(({ request }, at) => {
-      const start = (): Promise<ClientAnswer> => sent.then((goOn) => goOn(request, at));
-      const answer = isOrdered ? before.then(start, start) : start();
-      // After a failure the rest start together, or each would wait for a timeout of its own.
-      if (isOrdered && at + 1 < tasks.length) before = before.then(() => answer);
-      return request.signal === undefined ? answer : unlessAborted(answer, request.signal);
-    });
+    return tasks;
   }
 
-  #askAlone({ request, first }: ListedCall): Promise<ClientAnswer> {
-    return this.#nodes.ask(first?.() ?? request);
-  }
-
-  /** Never rejects. */
-  async #send(operation: ListOperation, queue: string, tasks: readonly string[]): Promise<Continuation> {
-    const nodes = this.#nodes;
-    const [age, endMs] = [nodes.deadlines.stopwatch(), performance.now() + nodes.timeoutMs];
-    const list = (query: string): NodeRequest =>
-      Object.assign(queueRequest(operation, queue, query, undefined), { body, isOnce: true });
-    const body = `{"tasks":[${tasks.join()}]}`;
-    let answer: ClientAnswer | undefined;
-    try {
-      answer = await nodes.ask(operation === 'ADD_MANY' ? { ...list('first=true'), retry: list('') } : list(''));
-      const { results } = jsonIn<{ readonly results: readonly Result[] }>(answer, 'results');
-      return this.#afterResults(answer, results, age, endMs);
-    } catch (error) {
-      // A success without results doesn't say what became of the tasks.
-      if (answer !== undefined) return this.#afterResults(answer, [], age, endMs);
-      if (error instanceof OutcomeUnknown)
-        return (request) => nodes.ask({ ...request, earlier: { cause: error.cause as Error, age } });
-      if (isProxyRefusal(error)) return () => Promise.reject(withPath(error, list('').path));
-      const timeoutMs = endMs - performance.now();
-      if (timeoutMs <= 0 || isInterruption(error)) return () => Promise.reject(error);
-      return (request) => nodes.ask({ ...request, timeoutMs });
+  /** Never rejects. The calls share this wait, because promises for each of them would cost more than the request. */
+  async #settle(waiting: readonly Waiting[], sent: Promise<Continuation>): Promise<void> {
+    const forgets = waiting.map(({ call: { request }, reject }) =>
+      onAbort(request.signal, () => reject(request.signal?.reason)),
+    );
+    const goOn = await sent;
+    for (const forget of forgets) forget();
+    for (const [at, { call, resolve, reject }] of waiting.entries()) {
+      const { signal } = call.request;
+      if (signal?.aborted) reject(signal.reason);
+      else resolve(goOn(call.request, at));
     }
   }
 
-  #afterResults(answer: ClientAnswer, results: readonly Result[], age: Stopwatch, endMs: number): Continuation {
+  /** Never rejects. */
+  async #send(
+    operation: ListOperation,
+    queue: string,
+    tasks: readonly string[],
+    repeats: Nodes | OrderedRepeats,
+  ): Promise<Continuation> {
+    const nodes = this.#nodes;
+    const [age, endMs] = [nodes.deadlines.stopwatch(), performance.now() + nodes.timeoutMs];
+    const body = `{"tasks":[${tasks.join()}]}`;
+    const list = Object.assign(queueRequest(operation, queue, '', undefined), { body, isOnce: true });
+    let answer: ClientAnswer | undefined;
+    try {
+      answer = await nodes.ask(list);
+      const { results } = jsonIn<{ readonly results: readonly Result[] }>(answer, 'results');
+      return this.#afterResults(answer, results, { age, endMs, repeats });
+    } catch (error) {
+      // A success without results doesn't say what became of the tasks.
+      if (answer !== undefined) return this.#afterResults(answer, [], { age, endMs, repeats });
+      if (error instanceof OutcomeUnknown)
+        return (request) => repeats.ask({ ...request, earlier: { cause: error.cause as Error, age } });
+      if (isProxyRefusal(error)) return () => Promise.reject(withPath(error, list.path));
+      const timeoutMs = endMs - performance.now();
+      if (timeoutMs <= 0 || isInterruption(error)) return () => Promise.reject(error);
+      return (request) => repeats.ask({ ...request, timeoutMs });
+    }
+  }
+
+  #afterResults(answer: ClientAnswer, results: readonly Result[], { age, endMs, repeats }: SentList): Continuation {
     const [{ isCutOff, facts, bytes, waitOut }, timeoutMs] = [answer, Math.max(1, endMs - performance.now())];
+    const lastAdded = results.findLastIndex((result) => result?.status === 201);
     return (request, at) => {
       const json = results[at];
       const { status = 504, code, error = 'the node gave no result for it' } = json ?? {};
       if (ANSWERED.includes(status)) return { status, code, isCutOff, facts, bytes, json };
       if (mayHaveChanged({ status, code }))
-        return this.#nodes.ask({ ...request, earlier: { cause: new Error(error), age, waitOut } });
-      return this.#nodes.ask({ ...request, timeoutMs });
+        return repeats.ask({ ...request, earlier: { cause: new Error(error), age, waitOut } });
+      // A full node may have had room for a later task. A repeat would add this task behind it.
+      if (status === 507 && at < lastAdded && repeats instanceof OrderedRepeats)
+        return Promise.reject(refusalOf('the node', status, code, new TextEncoder().encode(error), 0));
+      return repeats.ask({ ...request, timeoutMs });
     };
   }
+}
+
+function join(waiting: Waiting[], call: ListedCall): Promise<ClientAnswer> {
+  return new Promise((resolve, reject) => waiting.push({ call, resolve, reject }));
 }
 
 function isProxyRefusal(error: unknown): error is Refused {

@@ -15,8 +15,6 @@ export type ListOperation = 'ADD_MANY' | 'DONE_MANY';
 export interface ListedCall {
   /** The call in a request of its own. */
   readonly request: NodeRequest;
-  /** The same, marked as a first attempt. */
-  readonly first?: (() => NodeRequest) | undefined;
   /** Called once, just before the list is sent. */
   readonly parameters: (url: string) => Parameters;
 }

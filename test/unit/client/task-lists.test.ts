@@ -28,7 +28,6 @@ test('a task that its list has not settled goes on alone, and keeps its own erro
     expect.any(Full),
     expect.any(OutcomeUnknown),
   ]);
-  expect(singles().filter(({ path }) => path.includes('first'))).toEqual([]);
   // The task in doubt waits for the list's deadline.
   expect(
     singles()
@@ -71,6 +70,36 @@ async function resultsOf(adding: Promise<unknown>): Promise<TasksNotAdded['resul
   return (error as TasksNotAdded).results;
 }
 
+test('addMany does not repeat a task without room behind a later task', async () => {
+  answerWith((call) => (isList(call) ? results(507, 201, 507) : Response.json(ADDED, { status: 201 })));
+  const outcomes = await resultsOf(queue().addMany([{ value: 'a' }, { value: 'b' }, { value: 'c' }]));
+  expect(outcomes).toEqual([{ id: expect.any(String), added: false, error: expect.any(Full) }, ADDED, ADDED]);
+  expect(singles().map(({ body }) => Buffer.from(body).toString())).toEqual(['c']);
+});
+
+test.each([400, 507])('the other repeats keep their order after one has failed with %i', async (status) => {
+  const added: string[] = [];
+  answerWith(async (call) => {
+    if (isList(call)) return results(503, 503, 503);
+    const value = Buffer.from(call.body).toString();
+    if (value === 'refused') return refusal(status);
+    if (value === 'slow') await new Promise((resolve) => setTimeout(resolve, 200));
+    added.push(value);
+    return Response.json(ADDED, { status: 201 });
+  });
+  await resultsOf(queue().addMany([{ value: 'refused' }, { value: 'slow' }, { value: 'quick' }]));
+  expect(added).toEqual(['slow', 'quick']);
+});
+
+test('after an outage, the tasks that were not repeated keep their own outcome', async () => {
+  answerWith((call) => (isList(call) ? results(504, 504, 504, 503) : hang(call)));
+  const tasks = ['a', 'b', 'c', 'd'].map((id) => ({ value: 'x', id }));
+  const adding = resultsOf(queue().addMany(tasks));
+  const [outcomes] = await Promise.all([adding, vi.advanceTimersByTimeAsync(65_000)]);
+  expect(outcomes.map(({ added }) => added)).toEqual([undefined, undefined, undefined, false]);
+  expect(singles().filter(({ path }) => path.includes('&id=d'))).toEqual([]);
+});
+
 test('a task in doubt is not repeated once its finished task may be forgotten', async () => {
   answerWith((call) => {
     if (!isList(call)) return Response.json(ADDED, { status: 201 });
@@ -85,10 +114,11 @@ test('a task in doubt is not repeated once its finished task may be forgotten', 
   ]);
 });
 
-test('only the first attempt of a single add is marked', async () => {
+test('a single add is repeated with the same request id', async () => {
   answerWith(() => (singles().length === 1 ? refusal(504) : Response.json(ADDED, { status: 201 })));
   await settled(queue().add('a'));
-  expect(singles().map(({ path }) => path.includes('first=true'))).toEqual([true, false]);
+  const [first, ...repeats] = singles().map(({ path }) => path);
+  expect([first, repeats]).toEqual([expect.stringMatching(/add\?request_id=[\w-]+$/), [first]]);
 });
 
 test('if a proxy rejects a list, each add fails with an error that names the path', async () => {
@@ -101,13 +131,13 @@ test('if a proxy rejects a list, each add fails with an error that names the pat
 });
 
 test.each([
-  ['is down', unreached, true],
-  ['is busy', () => refusal(503), false],
-])('a list moves on whole if its node %s', async (_, fail, isFirst) => {
+  ['is down', unreached],
+  ['is busy', () => refusal(503)],
+])('a list moves on whole if its node %s', async (_, fail) => {
   skipClusterChoice();
   answerWith(({ host }) => (host === 'a' ? fail() : results(201, 201)));
   expect(await settled(queue('http://a,http://b').addMany([{ value: 'a' }, { value: 'b' }]))).toEqual([ADDED, ADDED]);
-  expect([singles(), asked.findLast(isList).path.includes('first=true')]).toEqual([[], isFirst]);
+  expect([singles(), asked.findLast(isList).host]).toEqual([[], 'b']);
 });
 
 test('a signal ends only its own add, which is not repeated', async () => {

@@ -97,8 +97,6 @@ test.each<[string, NodeRequest, (Event | number)[], string, object?]>([
   ['returns to failed nodes in doubt', CREATE, [...UNREACHED, DUE, lost()], 'recovering ba unknown avoid wait-out'],
   ['gets time to settle a doubt', ADD, [DUE, lost()], 'recovering ab unknown avoid wait-out', { call: { endMs: 3900 } }],
   ['sends the repeat in doubt', { ...CREATE, repeat: () => CREATE }, IN_DOUBT, 'waiting ab unknown', { call: { request: expect.toSatisfy((it) => it === CREATE) } }],
-  ['sends the retry after a refusal', { ...ADD, retry: { ...ADD, path: 'retry' } }, [DUE, BUSY], 'recovering ab', { call: { request: { path: 'retry' } } }],
-  ['keeps a request that was never sent', { ...ADD, retry: { ...ADD, path: 'retry' } }, UNREACHED, 'waiting b', { call: { request: { path: '' } } }],
   ['settles a doubt by its id', CREATE, [...IN_DOUBT, DUE, ANSWERED], 'answered unknown', { answer: expect.not.objectContaining({ doubt: UNKNOWN.error }) }],
   ['passes a doubt on without an id', ADD, [...IN_DOUBT, DUE, ANSWERED], 'answered unknown', { answer: { doubt: UNKNOWN.error } }],
   ['skips a node once an add is too old', ADD, [...IN_DOUBT, due({ addAgeMs: 55_000 })], 'waiting b unknown'],

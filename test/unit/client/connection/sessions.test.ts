@@ -82,6 +82,49 @@ test('a burst waits for the session that is opening', async () => {
   await calls;
 });
 
+test('the first list of tasks opens a session, but a single add does not', async () => {
+  const { client, sockets } = start(false);
+  const jobs = client.queue('jobs');
+  await Promise.allSettled([jobs.add('a')]);
+  expect(sockets).toHaveLength(0);
+  await Promise.allSettled([jobs.add('b'), jobs.add('c')]);
+  expect(sockets).toHaveLength(1);
+});
+
+test('a session for a queue outlasts a pause, unless that would keep the process alive', async () => {
+  const closed: string[] = [];
+  const open = async (name: string, unref?: () => void): Promise<void> => {
+    class Socket {
+      onopen = () => {};
+      unref = unref;
+      constructor() {
+        queueMicrotask(() => this.onopen());
+      }
+      send() {}
+      close() {
+        closed.push(name);
+      }
+    }
+    const client = connect('a', { WebSocket: Socket as never });
+    onTestFinished(() => client.close());
+    const abort = new AbortController();
+    const jobs = client.queue('jobs');
+    const { signal } = abort;
+    const adding = Promise.allSettled([jobs.add('a', { signal }), jobs.add('b', { signal })]);
+    await vi.advanceTimersByTimeAsync(1);
+    const asking = jobs.stats({ signal }).catch(String);
+    await vi.advanceTimersByTimeAsync(1);
+    abort.abort();
+    await Promise.all([adding, asking]);
+  };
+  answerWith(() => new Response(null, { status: 400, headers: { 'X-REPRAM-Node': '1' } }));
+  await open('with unref', () => {});
+  await open('without unref');
+  // Sessions tick in real time, and the older session ticks first.
+  while (closed.length === 0) await realDelay(TICK_MS);
+  expect(closed).toEqual(['without unref']);
+});
+
 test('a burst uses HTTP if the session never opens', async () => {
   const { client } = start(false);
   expect(await Promise.all(Array.from({ length: 100 }, () => client.exists('k')))).toEqual(Array(100).fill(false));
