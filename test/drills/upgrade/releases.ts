@@ -11,7 +11,7 @@ import { clientOf } from '../jobs/clients.js';
 import { type DrillNode, msUntil, type NodeLocation } from '../nodes.js';
 import type { DrillOptions, Progress } from '../options.js';
 import { UpgradeClients } from './clients.js';
-import { UpgradeJobs } from './jobs.js';
+import { type Rounds, UpgradeJobs } from './jobs.js';
 import { OpenNetwork } from './open-network.js';
 import type { Release } from './release.js';
 
@@ -87,26 +87,26 @@ export class ReleaseChanges {
     const [kept, rolled] = [await this.#attach(0), await this.#attach(1)];
     const clients = await this.#newClients();
     const offset = this.#choices.between(0, 1);
-    const rounds = async (): Promise<void> => {
-      for (const [round, release] of [current, former].entries()) {
-        for (const number of [...this.#choices.shuffled(roots), ...this.#choices.shuffled(volunteers), rolled]) {
-          await delay(MIXED_MS);
-          if (volunteers.includes(number)) await this.#takeLongLock(number);
-          await this.#restart(number, release, (number + round + offset) % 2 === 0 ? 'stop' : 'kill');
-        }
-        await this.#countLost([...clients.written]);
+    const rollTo = async (release: Release, look?: (when: string) => Promise<void>): Promise<void> => {
+      const round = Number(release === former);
+      for (const number of [...this.#choices.shuffled(roots), ...this.#choices.shuffled(volunteers), rolled]) {
+        await Promise.all([delay(MIXED_MS), look?.(`before the restart of ${idOf(number)}`)]);
+        if (volunteers.includes(number)) await this.#takeLongLock(number);
+        await this.#restart(number, release, (number + round + offset) % 2 === 0 ? 'stop' : 'kill');
       }
+      await Promise.all([this.#countLost([...clients.written]), look?.('after the last restart')]);
     };
+    const rounds: Rounds = { upgrade: (look) => rollTo(current, look), rollBack: () => rollTo(former) };
     const urlsOf = (numbers: readonly number[]): readonly string[] => numbers.map((number) => cluster.node(number).url);
     const programs = [
       clientOf(urlsOf(roots), 0, former.connect),
       clientOf(urlsOf([kept, rolled]), 1, former.connect),
       clientOf(urlsOf(this.#open ? volunteers : roots), 1, current.connect),
     ] as const;
-    this.#jobFigures = await new UpgradeJobs().during(
-      programs,
-      () => clients.contesting(() => clients.writing(rounds)),
-      print,
+    await clients.contesting(() =>
+      clients.writing(async () => {
+        this.#jobFigures = await new UpgradeJobs().during(programs, rounds, print);
+      }),
     );
     await Promise.all([kept, rolled].map((number) => cluster.stop(cluster.node(number))));
   }
