@@ -267,7 +267,7 @@ handover and flood take half of --runs. stall, freeze, kill and return take a th
 
   --against REVISION      Build this git revision, and compare starts, idle nodes, reads, writes, locks, counters and queues.
                           Takes about ten minutes on Linux, and exits with 1 if a cost has grown by more than the noise.
-                          With --only ${QUEUES.join(' or ')}, it instead adds that revision and its client to their tables
+                          With --only ${QUEUES.join(',')}, it instead adds that revision and its client to their tables
   --revision REVISION     Without --only, compare this revision instead of the working tree
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without
                           a shell. It gets the wire v1 environment variables, or can use these placeholders:

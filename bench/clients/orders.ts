@@ -37,6 +37,7 @@ export const isRead = (call: ClientOrder['call']): boolean => call === 'get' || 
 export interface ContentionOrder {
   readonly load:
     | 'queue'
+    | 'manyQueues'
     | 'workers'
     | 'turns'
     | 'quickTurns'

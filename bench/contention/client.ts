@@ -13,6 +13,7 @@ import {
   type BatchQueue,
   bullQueue,
   jetStreamQueue,
+  manyQueueRates,
   natsQueue,
   onNewKeys,
   queueRates,
@@ -71,6 +72,13 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
     for (const port of ports)
       queues.push(await (system === 'nats' ? jetStreamQueue(port, ports.length) : bullQueue(port)));
     return (scale) => allQueueRates(queues, scale);
+  },
+  async manyQueues() {
+    const clients = await Promise.all(ports.map((port) => connectRepram([port], 0, {}, setup.library)));
+    return async (scale) => {
+      await Promise.all(clients.map((client) => wakeUp((key) => client.get(key))));
+      return manyQueueRates(clients, 1000 * scale);
+    };
   },
   async workers() {
     const queue =

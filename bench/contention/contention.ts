@@ -136,7 +136,8 @@ function pause(id: string, title: string, target: string): readonly Figure[] {
   ];
 }
 
-type QueueTargets = Partial<Record<'add' | 'batch' | 'work' | 'single' | 'singleWork', string>>;
+type QueueFigure = 'add' | 'batch' | 'work' | 'single' | 'singleWork' | 'largeAdd' | 'largeWork';
+type QueueTargets = Partial<Record<QueueFigure, string>>;
 
 function queuePart(nodes: number, title: string, rivals: readonly Program[], targets: QueueTargets): Part {
   const figures = [
@@ -145,6 +146,8 @@ function queuePart(nodes: number, title: string, rivals: readonly Program[], tar
     higher('work', 'work, 64 at a time', '/s', targets.work),
     higher('single', 'add, one at a time', '/s', targets.single),
     higher('singleWork', 'work, one at a time', '/s', targets.singleWork),
+    higher('largeAdd', 'add 1 KiB, 64 at a time', '/s', targets.largeAdd),
+    higher('largeWork', 'work on 1 KiB, 64 at a time', '/s', targets.largeWork),
   ];
   return { id: `queue${nodes}`, load: 'queue', title, nodes, rivals, warmUps: ['queue'], figures };
 }
@@ -175,12 +178,21 @@ function lockPausePart(load: 'freeze' | 'kill', title: string): Part {
 const QUEUE_PARTS: readonly Part[] = [
   queuePart(1, 'A queue on one node', [RIVALS.bull], { add: '≥ 0.75× BullMQ', work: '≥ 0.75× BullMQ' }),
   queuePart(SERVERS, 'A queue on three servers, through each in turn', [RIVALS.nats, RIVALS.bull], {
-    add: '≥ 1× NATS',
+    add: '≥ 2× NATS',
     batch: '≥ 0.8× BullMQ',
-    work: '≥ 1× NATS',
-    single: '≥ 0.8× NATS',
-    singleWork: '≥ 0.8× NATS',
+    work: '≥ 2.5× NATS',
+    single: '≥ 0.6× NATS',
+    singleWork: '≥ 1× NATS',
+    largeAdd: '≥ 1× NATS',
+    largeWork: '≥ 2× NATS',
   }),
+  {
+    id: 'many-queues',
+    load: 'manyQueues',
+    title: '1,000 new queues with one task each for each of --seconds, through all three servers',
+    warmUps: ['manyQueues'],
+    figures: [higher('add', 'add, 64 at a time', '/s'), higher('work', 'take and finish, 64 at a time', '/s')],
+  },
 ];
 
 /** The measurements that can run beside an earlier revision. */

@@ -3,12 +3,13 @@ import { concurrently, Gate } from '../../scripts/lib/concurrently.js';
 import { eventually } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { OutcomeUnknown } from '../../src/client/errors.js';
-import type { Repram } from '../../src/client/types.js';
+import type { Queue, Repram } from '../../src/client/types.js';
 import { msOf } from '../jobs/own-loads.js';
 import { createNatsQueue, type JobClient, NAME, TASK } from '../jobs/systems.js';
 import type { Sample } from '../measurement.js';
 
 export const AT_ONCE = 64;
+const LARGE_TASK = 'x'.repeat(1024);
 
 export interface MeasuredQueue {
   add(): Promise<unknown>;
@@ -17,6 +18,7 @@ export interface MeasuredQueue {
 }
 
 export interface BatchQueue extends MeasuredQueue {
+  addLarge(): Promise<unknown>;
   /** Adds `AT_ONCE` tasks. */
   addBatch(): Promise<unknown>;
   /** Asks the server how many tasks are unfinished. */
@@ -44,6 +46,7 @@ export function repramQueue(clients: readonly Repram[]): BatchQueue {
   };
   return {
     add: () => first.add(TASK),
+    addLarge: () => first.add(LARGE_TASK),
     addBatch: () => first.addMany(batch),
     size,
     work,
@@ -52,12 +55,13 @@ export function repramQueue(clients: readonly Repram[]): BatchQueue {
 
 /** Connecting and closing the worker aren't timed. */
 export async function bullQueue(port: number): Promise<BatchQueue> {
-  const { Queue, Worker } = await import('bullmq');
+  const { Queue: BullQueue, Worker } = await import('bullmq');
   const connection = { host: LOOPBACK, port };
-  const queue = new Queue(NAME, { connection, defaultJobOptions: { removeOnComplete: true } });
+  const queue = new BullQueue(NAME, { connection, defaultJobOptions: { removeOnComplete: true } });
   const batch = Array.from({ length: AT_ONCE }, () => ({ name: NAME, data: TASK }));
   return {
     add: () => queue.add(NAME, TASK),
+    addLarge: () => queue.add(NAME, LARGE_TASK),
     addBatch: () => queue.addBulk(batch),
     size: () => queue.getJobCountByTypes('waiting', 'active', 'delayed', 'failed'),
     async work(count, concurrency) {
@@ -89,6 +93,7 @@ export async function jetStreamQueue(port: number, replicas: number): Promise<Ba
   const size = async (): Promise<number> => (await streams.info(NAME)).state.messages;
   return {
     add,
+    addLarge: () => stream.publish(NAME, LARGE_TASK),
     addBatch: () => Promise.all(Array.from({ length: AT_ONCE }, add)),
     size,
     async work(count, slots) {
@@ -163,6 +168,8 @@ export async function allQueueRates(queues: readonly BatchQueue[], scale: number
       work: await finish(2 * many, AT_ONCE),
       single: await time(few, 1, queue.add),
       singleWork: await finish(few, 1),
+      largeAdd: await time(many, AT_ONCE, queue.addLarge),
+      largeWork: await finish(many, AT_ONCE),
     };
   });
   const rate = (tasks: number, elapsedMs: number): number => (1000 * tasks * queues.length) / elapsedMs;
@@ -172,6 +179,31 @@ export async function allQueueRates(queues: readonly BatchQueue[], scale: number
     work: rate(2 * many, ms.work),
     single: rate(few, ms.single),
     singleWork: rate(few, ms.singleWork),
+    largeAdd: rate(many, ms.largeAdd),
+    largeWork: rate(many, ms.largeWork),
+  };
+}
+
+let queueNames = 0;
+
+/** Adds one task to each of `count` new queues, and then takes and finishes it. The clients take turns. */
+export async function manyQueueRates(clients: readonly Repram[], count: number): Promise<Sample> {
+  const queues = Array.from({ length: count }, (_, at) =>
+    (clients[at % clients.length] as Repram).queue(`${NAME}-${queueNames++}`),
+  );
+  const rateOf = async (call: (queue: Queue) => Promise<boolean>): Promise<number> => {
+    let started = 0;
+    let succeeded = 0;
+    const next = async (): Promise<void> => {
+      if (await call(queues[started++] as Queue)) succeeded++;
+    };
+    const ms = await msOf(() => concurrently(count, AT_ONCE, next));
+    expectCount('successful calls', succeeded, count);
+    return (1000 * count) / ms;
+  };
+  return {
+    add: await rateOf(async (queue) => (await queue.add(TASK)).added),
+    work: await rateOf(async (queue) => (await queue.take({ wait: 30 }))?.done() ?? false),
   };
 }
 
