@@ -71,7 +71,6 @@ const SHOWN_UP_TO: Readonly<Record<string, Readonly<Record<string, string>>>> = 
     wait: 'seconds',
     waited: 'in the line',
     delay: 'take the task',
-    first: 'on a repeat',
     result_ttl: 'are kept',
     time_limit: 'this long',
     ttl: 'seconds',
