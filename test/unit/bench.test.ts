@@ -62,6 +62,7 @@ describe('benchmark queues', () => {
     return {
       finished: 0,
       add: async () => size++,
+      addLarge: async () => size++,
       addBatch: async () => (size += batchSize),
       size: async () => size,
       async work(count) {

@@ -33,7 +33,7 @@ describe('du', () => {
   test('ranks prefixes, keys and queues together', async () => {
     expect(await cli('du a:')).toMatchObject({
       stderr: '',
-      stdout: '5533\t1\tprefix\ta:c:\n2024\t1\tqueue\ta:mail\n524\t2\tprefix\ta:b/\n261\t1\tkey\ta:\\x0a0\n',
+      stdout: '7977\t1\tqueue\ta:mail\n5533\t1\tprefix\ta:c:\n524\t2\tprefix\ta:b/\n261\t1\tkey\ta:\\x0a0\n',
     });
     expect((await cli('du')).stderr).toMatch(/ uses .* for \d+ keys/s);
     expect(await cli('du none/')).toMatchObject({
@@ -57,11 +57,12 @@ describe('du', () => {
 
   test('counts a task until it is done', async () => {
     const queue = node.client.queue('jobs');
-    for (const size of [100, 10]) await queue.add('x'.repeat(size));
+    const row = async () => JSON.parse((await cli('du jobs --json')).stdout).rows[0];
+    for (const size of [50_000, 10]) await queue.add('x'.repeat(size));
     const task = await queue.take();
-    expect((await cli('du jobs')).stdout).toBe('2158\t2\tqueue\tjobs\n');
+    expect(await row()).toMatchObject({ kind: 'queue', count: 2, bytes: expect.toSatisfy((bytes) => bytes > 50_000) });
     await task.done();
-    expect((await cli('du jobs')).stdout).toBe('1034\t1\tqueue\tjobs\n');
+    expect(await row()).toMatchObject({ kind: 'queue', count: 1, bytes: expect.toSatisfy((bytes) => bytes < 10_000) });
   });
 
   test.each([

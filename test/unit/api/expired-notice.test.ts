@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { expiredNotice } from '../../../src/api/status/expired-notice.js';
 import type { Scope } from '../../../src/config/scope.js';
 
-const expired = { namesFrom: () => ['invoices', 'mail'], countOf: (name: string) => (name === 'mail' ? 2 : 7) };
+const expired = { namesWithExpired: ['invoices', 'mail'], expiredIn: (name: string) => (name === 'mail' ? 2 : 7) };
 const under = (prefix: string) => ({ allows: (_: string, name: string) => name.startsWith(prefix) }) as Scope;
 
 test.each([

@@ -5,11 +5,14 @@ function setUp() {
   const timers = new Set<() => void>();
   const queues = new Map<string, { waiting: number }>();
   const clock = { monotonicMs: () => 0, setTimer: (_, fn) => timers.add(fn) && { cancel: () => timers.delete(fn) } };
-  const index = { names: { [Symbol.iterator]: () => queues.keys() }, queue: (name) => queues.get(name) };
+  const copies = {
+    names: { [Symbol.iterator]: () => queues.keys() },
+    waitingIn: (name) => queues.get(name)?.waiting ?? 0,
+  };
   const tick = (times = 1) => {
     for (let time = 0; time < times; time++) for (const fn of [...timers]) if (timers.delete(fn)) fn();
   };
-  return { timers, queues, tick, backlogs: new Backlogs(clock as never, index as never) };
+  return { timers, queues, tick, backlogs: new Backlogs(clock as never, copies as never) };
 }
 
 test('keeps ten minutes of a backlog, and needs no timer on an idle or stopped node', () => {
