@@ -168,6 +168,20 @@ describe('after most voters have restarted', () => {
     await site.run(30);
     expect(await listed(voters[2])).toEqual(['a', 'b']);
   });
+
+  test('a lost segment does not stop a queue that fills its nodes', async () => {
+    const { site, world, voters, run, restart } = await setUp(3, () => ({ maxStorageBytes: 2 ** 21 }));
+    let count = 0;
+    while ((await run(adding(`t${count}`, { data: Buffer.alloc(10_000) }))).kind === 'added') count++;
+    await site.run(1);
+    const { jobs, store } = voters[2].core;
+    const log = jobs.logs.get(queue);
+    for (const node of voters.slice(0, 2)) world.kill(node);
+    store.forget(log.headKey + log.ledger.get('t5').segment.name);
+    for (const node of voters.slice(0, 2)) restart(node);
+    await site.run(40);
+    expect(await run(STATS, voters[2])).toMatchObject({ waiting: count - 1 });
+  });
 });
 
 test("the coordinator's crash pauses none of 2,000 queues for long", async () => {

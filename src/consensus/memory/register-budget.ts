@@ -84,7 +84,8 @@ export class RegisterBudget {
     const { key, decided } = register;
     const size = decided?.bytes?.byteLength ?? (decided && this.#addsDeletion(key, decided) ? 0 : undefined);
     const isCounted = size !== undefined && size <= LARGE_VALUE_BYTES;
-    const reservedBytes = isCounted ? Math.max(0, this.#store.growthFor(key, size)) : 0;
+    // A queue's log reserves the room for its head itself.
+    const reservedBytes = isCounted && !isReservedKey(key) ? Math.max(0, this.#store.growthFor(key, size)) : 0;
     const bytes = bytesOf(key, decided) + (isCounted ? Math.max(0, size - reservedBytes) : 0);
     this.#set(register, this.#accountFor(register), bytes, reservedBytes);
   }

@@ -69,7 +69,8 @@ export class Gaps {
    */
   async #search(log: QueueLog, members: readonly Member[]): Promise<Filling> {
     const { head, missing } = log;
-    if (head === undefined || missing === undefined) return 'unsure';
+    // The head has its own segment, which only lacks room.
+    if (head === undefined || missing === undefined || missing === head.name) return 'unsure';
     const answers = await this.#fetch(log, members);
     if (await this.#fold(log)) return 'complete';
     const { latency, voterTable } = this.#parts.cluster;

@@ -1,7 +1,7 @@
 // A full queue must still drain, but every take and done appends a segment. So a log counts more than it stores:
 //
 // 1. Its segments count at least as much as their **budget**: the live rows, plus a little room for garbage.
-// 2. Its head counts at least as much as one segment of live rows.
+// 2. Its head counts at least as much as two segments of live rows.
 //
 // Workers use the first pad, however full the node is. Cleaning then copies the live rows through the second. The pads
 // are the store's reserve, so no log ever passes the cap.
@@ -12,6 +12,8 @@ import type { Header, SegmentPurpose } from './segment-codec.js';
 
 /** The limit of an offer, less what a header may take. */
 export const MAX_ROWS_BYTES: number = 63 * 1024;
+/** Cleaning needs room for the head, and for the part of a segment that it has copied but can't drop yet. */
+const CLEANING_BYTES = 2 * MAX_ROWS_BYTES;
 /** The heap that a log takes, and each of its segments. */
 const LOG_BYTES = 2048;
 const SEGMENT_HEAP_BYTES = 160;
@@ -99,19 +101,19 @@ export class LogRoom {
   }
 
   get #headBudgetBytes(): number {
-    return Math.min(this.#liveBytes, MAX_ROWS_BYTES);
+    return Math.min(this.#liveBytes, CLEANING_BYTES);
   }
 
   /** Returns how much more the log will count once it has these further bytes of live rows and heap. */
   growthFor(bytes: number): number {
-    const headBytes = Math.max(0, Math.min(bytes, MAX_ROWS_BYTES - this.#liveBytes));
+    const headBytes = Math.max(0, Math.min(bytes, CLEANING_BYTES - this.#liveBytes));
     return bytes + headBytes + (this.besideBytes === 0 ? LOG_BYTES + GARBAGE.bytes : 0);
   }
 
   /** @param limit `change` for a vote. The others may have decided a copy, so it gets all the room */
   fits({ purpose, newIds }: Pick<Header, 'purpose' | 'newIds'>, bytes: number, limit: 'change' | 'copy'): boolean {
     // While a long log is being cleaned, workers may use all room that the cleaning doesn't need.
-    if (purpose === 'work' && this.#store.hasRoomWithReserve(2 * (bytes + MAX_ROWS_BYTES))) return true;
+    if (purpose === 'work' && this.#store.hasRoomWithReserve(2 * bytes + CLEANING_BYTES)) return true;
     if (!this.#isPrepaid(purpose)) {
       const share = limit === 'change' && purpose !== 'new' ? 'result' : limit;
       return this.#store.hasRoomBeside(this.growthFor(bytes + newIds * TASK_BYTES), share);

@@ -200,6 +200,12 @@ export class QueueLog {
     return { key: this.headKey + name, bytes: new Uint8Array(bytes), createdMs, ttlSeconds, expiresAtMs, version };
   }
 
+  /** The head's own segment may not have fitted when it arrived. */
+  #storeHeadAgain({ name }: NamedSegment): void {
+    const entry = this.#host.store.get(this.headKey);
+    if (entry !== undefined) this.#host.store.put(this.#copyOfHead(entry, name));
+  }
+
   headRemoved(): void {
     this.head = undefined;
     this.room.headBytes = 0;
@@ -228,6 +234,7 @@ export class QueueLog {
     if (this.tip !== undefined && this.isComplete && this.loose.size === 0 && this.#host.mayFold) return;
     for (const name of this.#lacking)
       if (hasExpired(this.#chain.get(name)?.untilMs ?? 0, this.nowMs)) this.#lacking.delete(name);
+    if (this.head !== undefined && this.#lacking.has(this.head.name)) this.#storeHeadAgain(this.head);
     // The segments that the head has dropped may take the room that the missing ones need.
     const isInTheWay =
       this.missing !== undefined && this.room.isScarce && (this.#chain.minKey() ?? this.#floor) < this.#floor;
@@ -295,8 +302,7 @@ export class QueueLog {
     const nowMs = head.header.timeMs + clock.nowMs() - entry.createdMs;
     const first = this.#floor;
     const path: string[] = [];
-    // The head's own segment may not have fitted when it arrived.
-    if (!this.loose.has(head.name)) store.put(this.#copyOfHead(entry, head.name));
+    if (!this.loose.has(head.name)) this.#storeHeadAgain(head);
     for (let { name } = head; name !== this.tip?.name; ) {
       const bytes = this.bytesOf(name);
       const header = bytes && decodeHeader(bytes);

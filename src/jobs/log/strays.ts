@@ -21,7 +21,10 @@ const SAME_TIME_MS = 2000;
 /** The segments that are decoded before yielding. */
 const SLICE = 16;
 
-type Rows = Map<string, Row<Uint8Array>>;
+/** `from` is the position of the first stray that has the id. */
+type LostRow = Row<Uint8Array> & { readonly from: number };
+/** In the order of `from`. */
+type Rows = Map<string, LostRow>;
 
 /** Starts a new log in place of one that has lost a segment. What is left of it becomes strays. */
 export function restartLog(writer: LogWriter, { queue }: QueueLog, head: string): Promise<JobOutcome> {
@@ -43,12 +46,18 @@ export async function importStrays(parts: JobParts, writer: LogWriter, log: Queu
     if (draft.isImporting) draft.commit('upkeep');
     draft.isImporting = false;
   };
-  if (!(await writeRows(writer, log.queue, rows.values(), { write: writeIfLater, finish }))) return false;
+  const keys = names.map((name) => log.headKey + name);
+  let deleted = 0;
+  // Two copies of a long queue may not fit, so a stray goes as soon as the log has its rows.
+  const after = async (written: readonly LostRow[]): Promise<void> => {
+    if (parts.store.hasRoomBeside(0, 'cache')) return;
+    const from = written.at(-1)?.from ?? deleted;
+    await deleteKeys(parts, keys.slice(deleted, from));
+    deleted = from;
+  };
+  if (!(await writeRows(writer, log.queue, rows.values(), { write: writeIfLater, finish, after }))) return false;
   for (const name of names) log.loose.dismiss(name, 'later');
-  void deleteKeys(
-    parts,
-    names.map((name) => log.headKey + name),
-  );
+  void deleteKeys(parts, keys.slice(deleted));
   return true;
 }
 
@@ -58,20 +67,24 @@ async function lostRows({ clock, store }: JobParts, log: QueueLog, strays: reado
   // Read first, because the log may drop segments meanwhile.
   const read = (name: string): readonly Entry[] => [store.get(log.headKey + name) ?? []].flat();
   const own = strays.length > 0 ? [...log.segments()].flatMap(({ name }) => read(name)) : [];
-  for (const [at, entry] of strays.flatMap(read).entries()) {
+  for (const [at, [entry]] of strays.map(read).entries()) {
     if (at % SLICE === 0) await clock.sleep(0);
-    addRows(rows, entry, log.nowMs - clock.nowMs());
+    if (entry !== undefined) addRows(rows, entry, at, log.nowMs - clock.nowMs());
   }
   for (const [at, { bytes }] of own.entries()) {
     if (at % SLICE === 0) await clock.sleep(0);
-    for (const { id, changedMs } of decodeSegment(bytes)?.rows ?? [])
-      if (changedMs >= (rows.get(id)?.changedMs ?? 0)) rows.delete(id);
+    dropReplacedRows(rows, bytes);
   }
   return rows;
 }
 
+function dropReplacedRows(rows: Rows, segment: Uint8Array): void {
+  for (const { id, changedMs } of decodeSegment(segment)?.rows ?? [])
+    if (changedMs >= (rows.get(id)?.changedMs ?? 0)) rows.delete(id);
+}
+
 /** @param leadMs the log's time minus the local time */
-function addRows(rows: Rows, { bytes, createdMs }: Entry, leadMs: number): void {
+function addRows(rows: Rows, { bytes, createdMs }: Entry, position: number, leadMs: number): void {
   const decoded = decodeSegment(bytes);
   if (decoded === undefined) return;
   const apartMs = Math.round(createdMs + leadMs - decoded.header.timeMs);
@@ -83,6 +96,7 @@ function addRows(rows: Rows, { bytes, createdMs }: Entry, leadMs: number): void 
     if (former !== undefined && former.changedMs > changedMs + shiftMs) continue;
     rows.set(id, {
       id,
+      from: former?.from ?? position,
       changedMs: Math.max(0, changedMs + shiftMs),
       standing: shifted(standing, shiftMs),
       data: bytesOf(data, isSameTask(former?.standing, standing) ? former?.data : AS_BEFORE),

@@ -3,7 +3,9 @@ import { formatPublicKey } from '../../../../src/omega/root-list.js';
 import { type Rng, shuffled } from '../../../../src/ports/ports.js';
 import { PREVIOUS_PROTOCOL } from '../../../../src/wire/protocol.js';
 import { KEYS, OTHER_KEYS, signedLine } from '../../../support/root-lists.js';
+import { isOurs } from '../../oracle/ledger.js';
 import { DOMAIN, PUBLIC_KEY } from '../../world/discovery.js';
+import type { SimHost } from '../../world/host.js';
 import type { SimConfig } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 import { type Seat, SimCluster } from '../cluster.js';
@@ -46,6 +48,12 @@ const DRAWS: Readonly<Record<Difference, Draw>> = {
   },
 };
 
+/** The simulation can't run the queues of 0.10.0. So a node that claims that protocol serves its calls from logs. */
+function lendLogs(host: SimHost): void {
+  if (isOurs(host) && host.self.protocol === PREVIOUS_PROTOCOL)
+    Object.defineProperty(host.core.jobs.logs, 'hasHeads', { value: true });
+}
+
 export function without(seats: readonly Seat[], left: readonly Seat[]): readonly Seat[] {
   return seats.filter((seat) => !left.includes(seat));
 }
@@ -63,6 +71,7 @@ export class UnequalNodes {
 
   constructor(world: World) {
     const rng = world.fork('unequal nodes');
+    world.observe({ started: lendLogs });
     const isOpen = chance(rng, 0.4);
     const haveDisks = chance(rng, 0.7);
     this.cluster = new SimCluster(world, { haveDisks, ...(isOpen && { seeds: 0, config: PUBLIC }) });
