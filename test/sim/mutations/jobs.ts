@@ -62,19 +62,21 @@ export const JOBS: readonly Mutation[] = [
   {
     name: 'voters-accept-heads-without-their-ancestors',
     caughtBy: INVARIANTS.segments,
-    scenario: 'jobs',
+    scenario: 'missed-segments',
     plant: method(HeadGuard, 'verdictOn', (_, verdictOn, step, own) => verdictOn(step, own) && 'fits'),
   },
   {
     name: 'a-lost-segment-stays-folded',
     caughtBy: ALL_DONE,
     scenario: 'crowded-jobs',
+    seed: 5,
     plant: method(Draft, 'undo', () => undefined),
   },
   {
     name: 'cleaning-drops-live-rows',
     caughtBy: ALL_DONE,
     scenario: 'crowded-jobs',
+    seed: 2,
     plant: method(QueueLog, 'segments', (_, segments) => [...segments()].slice(-50)),
   },
   {
@@ -90,6 +92,7 @@ export const JOBS: readonly Mutation[] = [
     name: 'a-conversion-trusts-its-own-keys',
     caughtBy: UPGRADED,
     scenario: 'queue-upgrade',
+    seed: 3,
     plant: both(
       method(Conversion, 'survey', () => Promise.resolve(true)),
       method(Conversion, 'hasUnconverted', (self, _, queue, head) => self.hasKeysOf(queue) && !head?.convertedMs),

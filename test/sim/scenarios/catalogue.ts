@@ -34,6 +34,7 @@ import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/
 import { leaseAcrossRestart } from './traps/leases.js';
 import { deadMigrationSource } from './traps/migrations.js';
 import { missedWrites, overlappingReads, quorumReads, REPLICAS } from './traps/replicas.js';
+import { missedSegments } from './traps/segments.js';
 import { ACCUSATIONS, STRIKES } from './traps/suspicions.js';
 import { busyPeer, FULL_QUEUES, forwarding, fullOfWrites, idle, oneJoin } from './traps/traffic.js';
 import { VOTES } from './traps/votes.js';
@@ -52,6 +53,7 @@ const TRAPS: readonly Scenario[] = [
   ...WRITERS,
   ...VOTES,
   leaseAcrossRestart,
+  missedSegments,
   deadMigrationSource,
   ...REPLICAS,
   ...STRIKES,
