@@ -19,8 +19,10 @@ const ignoreDeadlines = method(ValueChanges, 'start', (_, start, change, ...rest
   start({ ...change, attempt: { deadline: undefined, requestId: change.attempt.requestId } }, ...rest),
 );
 
+/** Spares the reads, which have no deadline. They would hide the task too, as if the `clear` had worked. */
 const trustMissingHead = method(ConditionalWriter, 'update', async (_, update, key, sound) => {
-  const isKept = sound.isLikelyKept && splitLogKey(key) !== undefined && sound.plan(undefined) === 'keep';
+  const isChange = sound.untilMs !== undefined && splitLogKey(key) !== undefined;
+  const isKept = isChange && sound.isLikelyKept && sound.plan(undefined) === 'keep';
   return isKept ? ({ kind: 'kept', present: undefined } as UpdateOutcome) : update(key, sound);
 });
 
