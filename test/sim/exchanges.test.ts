@@ -144,11 +144,10 @@ describe('the coordinator', () => {
     expect(kindsOf(site.requests('n2', 'n1', 'job'))).toEqual(['batch']);
   });
 
-  test('has the voters finish their votes before it clears a queue', async () => {
+  test('asks a voter for the head before it clears a queue that it does not know', async () => {
     const site = await ledByFirst('n2 n3');
     expect((await site.call('n1', { kind: 'clear', queue })).kind).toBe('cleared');
-    await site.run(0.1);
-    expect(kindsOf(site.requests('n1', 'n2', 'job'))).toEqual(['finish-votes']);
+    expect(['n2', 'n3'].flatMap((voter) => site.requests('n1', voter, 'vote'))).toHaveLength(1);
   });
 
   test("doesn't hold up a take while it is silent", async () => {

@@ -3,6 +3,7 @@ import { readinessOf } from '../../src/api/status/readiness.js';
 import { ListAdopter } from '../../src/consensus/list/list-adopter.js';
 import { KEEP_TTL } from '../../src/wire/conditional-change.js';
 import { HELD_IF_ABSENT } from '../support/holds.js';
+import { adding, taking } from './world/job-cluster.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
 
@@ -98,20 +99,22 @@ describe('counters and waiting tasks', () => {
   });
 });
 
-test('a lease blocks its task until the lease ends, and no other task', async () => {
-  const { site, crash, add, take } = await cluster(3);
+test('a lease blocks its queue until the lease ends, and no other queue', async () => {
+  const { site, nodes, crash, add, take } = await cluster(3);
   expect([await add('leased'), await take(90), await add('waiting')]).toEqual(['added', 'leased', 'added']);
   await crash(1, 2, 3);
   await site.run(70);
   expect([await add('leased'), await add('waiting')]).toEqual(['added', 'added']);
-  expect([await take(300), await take(300)]).toEqual(['leased', 'empty']);
+  expect(await take(300)).toBe('undecided');
+  const onOther = async (call) => (await site.result(nodes[1].core.jobs.run({ ...call, queue: 'other' }))).kind;
+  expect([await onOther(adding('a')), await onOther(taking())]).toEqual(['added', 'leased']);
   await site.run(31);
-  expect(await take(300)).toBe('leased');
+  expect([await take(300), await take(300)]).toEqual(['leased', 'leased']);
 });
 
 test.each([
   ['a long claim', 10, 'leased'],
-  ['a long lease', 500, 'empty'],
+  ['a long lease', 500, 'undecided'],
 ])('in a new era after %s, later voters wait only for the old lease limit', async (_, leaseSeconds, outcome) => {
   const { site, crash, add, take, claim } = await cluster(3, { hasDisks: false });
   expect([await claim('lock'), await add('a'), await take(leaseSeconds)]).toEqual(['written', 'added', 'leased']);
@@ -148,7 +151,9 @@ test("a task that is added again during a block doesn't get a second lease when 
   expect(await add('job')).toBe('added');
   await site.run(100);
   expect(nodes[1].core.cluster.listChanger.blocked).toBeUndefined();
-  expect(await take(10)).toBe('empty');
+  expect(await take(10)).toBe('undecided');
+  await site.run(540);
+  expect(await take(10)).toBe('leased');
 });
 
 describe.each([true, false])('a frozen voter ends the block when it returns (data directories: %s)', (hasDisks) => {

@@ -92,7 +92,9 @@ test('finished tasks are forgotten within two minutes, however much room there i
     const { queue, id, leaseId } = await take();
     await run({ kind: 'done', queue, id, leaseId });
   }
-  await until(() => nodes.every(({ core }) => core.store.bytesByKind.finishedTasks === 0), 120_000);
+  await until(() => nodes.every(({ core }) => core.store.bytesByKind.tasks === 0), 120_000);
+  // Only the deletion of the queue's head is left.
+  await until(() => nodes.every(({ core }) => core.store.bytesByKind.finishedTasks === 0), 90_000);
   site.heal();
   await until(() => site.holders('sent') === 'laptop9 n1 n2 n3');
   expect(nodes.map(({ core }) => core.store.size)).toEqual([2, 2, 2]);
@@ -388,7 +390,7 @@ test("the leader's long write timeout doesn't delay the others' purge", async ()
 
 test('a voter of the previous release leads the purges of the other members', async () => {
   const { site, nodes, voters, churn } = await setUp(3, (machine) =>
-    machine === 1 ? { protocol: PREVIOUS_PROTOCOL } : {},
+    machine <= 2 ? { protocol: PREVIOUS_PROTOCOL } : {},
   );
   await churn();
   await site.run(20);

@@ -149,11 +149,11 @@ describe('two eras meet', () => {
   }
 
   test('a task gets no second lease', async () => {
-    expect(await secondTake(2)).toBe('empty');
+    expect(await secondTake(2)).toBe('undecided');
   });
 
   test('a task gets no second lease if the first report of the rival was outdated', async () => {
-    expect(await secondTake(5)).toBe('empty');
+    expect(await secondTake(5)).toBe('undecided');
   });
 
   test("a lock gets no second holder if the rival's voters were unreachable at the first report", async () => {
