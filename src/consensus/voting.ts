@@ -52,7 +52,8 @@ export class Voting {
   readonly openVotes: OpenVotes = (isSelected, listed) => {
     const { table } = this.registers;
     const unshared = table.unsharedKeys((key) => isSelected(key) && !isReservedKey(key));
-    return [...new Set([...unshared, ...listed.filter((key) => table.storesDataUnderFence(key))])];
+    const fenced = (listed ?? table.lockedKeys().filter(isSelected)).filter((key) => table.storesDataUnderFence(key));
+    return [...new Set([...unshared, ...fenced])];
   };
   readonly #recalls: PendingValues;
 

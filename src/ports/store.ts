@@ -63,6 +63,7 @@ export interface KeyQuery {
   readonly cursor?: string;
   readonly limit?: number;
   readonly looks?: number;
+  readonly onlyLocks?: true;
 }
 
 /** One page of keys. `nextCursor` is set if there are more. */
@@ -128,8 +129,8 @@ export interface Store {
    * Lists keys that have a value, sorted by their UTF-8 bytes. Returns up to `limit` keys that start with `prefix` and
    * come after `cursor`. Reserved keys are left out.
    *
-   * `looks` limits how many keys are scanned, including keys without a value. If that limit is hit, the page may be
-   * short or empty, and has a cursor to continue from.
+   * `looks` limits how many keys are scanned, including expired keys that haven't been swept. If that limit is hit, the
+   * page may be short or empty, and has a cursor to continue from.
    */
   keys(query: KeyQuery): KeyPage;
   /** Counts the values whose keys start with the prefix, which may be reserved. */

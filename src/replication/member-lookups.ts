@@ -22,7 +22,7 @@ const ASK_MS = 1000;
 /** A lookup asks no further member after this time. */
 const LOOKUP_MS = 3000;
 
-/** Maximum number of keys that one page scans, including those without a value. */
+/** Maximum number of keys that one page scans, including expired keys that haven't been swept. */
 const LOOKS = 8192;
 
 export type PageQuery = Omit<QuestionOf<'keys'>, 'op' | 'isCurrent'>;
@@ -155,6 +155,6 @@ function lacksNothing({ mayLack, isCatchingUp }: Pick<ReplicaReply<'read'>, 'may
   return !mayLack && !isCatchingUp;
 }
 
-export function ownKeys(store: Store, { prefix, cursor, limit }: PageQuery): KeyPage {
-  return store.keys({ prefix, limit, looks: LOOKS, ...(cursor !== undefined && { cursor }) });
+export function ownKeys(store: Store, query: PageQuery): KeyPage {
+  return store.keys({ ...query, looks: LOOKS });
 }

@@ -1,6 +1,6 @@
 import { majorityOf } from '../basics/majority.js';
 import { compareKeys } from '../basics/text.js';
-import { compareVersions, type Version } from '../basics/version.js';
+import { compareVersions, isLock, type Version } from '../basics/version.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import type { Store } from '../ports/store.js';
 import { within } from '../ports/timers.js';
@@ -19,8 +19,12 @@ export type ListOutcome = CurrentPage | Unreached | { readonly kind: 'overloaded
 
 type VoterPage = Pick<ReplicaReply<'keys'>, 'keys' | 'versions' | 'open' | 'cursor' | 'cover'>;
 
-/** Returns the keys whose last vote hasn't reached this node's store, and the listed keys that a lock may still take. */
-export type OpenVotes = (isSelected: (key: string) => boolean, listed: readonly string[]) => readonly string[];
+/**
+ * Returns the keys whose last vote hasn't reached this node's store, and the keys that a lock may still take.
+ *
+ * @param listed the only keys to check for such a lock. Without it, all selected keys are checked
+ */
+export type OpenVotes = (isSelected: (key: string) => boolean, listed?: readonly string[]) => readonly string[];
 
 /** Returns one voter's part of a current page. */
 export function voterPage(store: Store, openVotes: OpenVotes, query: PageQuery): VoterPage {
@@ -30,7 +34,7 @@ export function voterPage(store: Store, openVotes: OpenVotes, query: PageQuery):
     key.startsWith(prefix) &&
     (start === undefined || compareKeys(key, start) > 0) &&
     (nextCursor === undefined || compareKeys(key, nextCursor) <= 0);
-  const open = openVotes(isWithin, keys).toSorted(compareKeys);
+  const open = openVotes(isWithin, query.onlyLocks ? undefined : keys).toSorted(compareKeys);
   const cursor = open.length > limit ? open[limit - 1] : nextCursor;
   const versions = keys.map((key) => store.lastVersion(key) as Version);
   return { keys, versions, open: open.slice(0, limit), ...(cursor !== undefined && { cursor }) };
@@ -83,13 +87,19 @@ export class QuorumLister {
     const own = isVoter ? [{ ...voterPage(store, this.#openVotes, query), cover: ownCover }] : [];
     const compare = (): Comparison => {
       const pages = [...answers.filter(({ counts }) => counts).map(({ answer }) => answer), ...own];
-      return compared(pages, query.limit, majorityOf(list.voters.length));
+      return compared(query.onlyLocks ? pages.map(withOnlyLocks) : pages, query.limit, majorityOf(list.voters.length));
     };
     const first = compare();
     if (first.doubtful.length <= READS_AT_A_TIME) return first;
     await within(clock, Promise.all(asked), OTHERS_MS);
     return compare();
   }
+}
+
+/** Only for 0.10.0, whose voters list all keys. Each of those would otherwise get a quorum read. */
+function withOnlyLocks({ keys, versions = [], ...rest }: VoterPage): VoterPage {
+  const isKept = (_: unknown, at: number): boolean => versions[at] === undefined || isLock(versions[at]);
+  return { ...rest, keys: keys.filter(isKept), versions: versions.filter(isKept) };
 }
 
 interface Comparison {

@@ -24,11 +24,14 @@ import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';
 import { DELETIONS_PER_FREE_BYTE, SCARCE_SHARE, SHARES, shareFor } from './room.js';
 import { NONE } from './slot-lists.js';
-import { Slots } from './slots.js';
+import { type KeyedSlot, Slots } from './slots.js';
 import { footprint, type StorageCaps, StorageUse } from './storage-use.js';
 
 /** Sorts after every task, because the names of queues are ASCII. */
 const LAST_RESERVED = `${RESERVED_PREFIX}\u{10ffff}`;
+
+/** The listings that show an entry. A lock is also listed as a value. */
+type Listing = 'none' | 'value' | 'lock';
 
 /** Time between sweeps, in milliseconds. */
 const PERIOD_MS = 1000;
@@ -42,7 +45,7 @@ const FREED_FOR_DIGESTS = 5000;
  * The node's in-memory store of values, deletions and markers, bounded by `StorageCaps`. If two writes conflict, the
  * higher version wins.
  *
- * Entries live in `Slots`, which finds them by key. `KeyIndex` orders them for listing, `ExpiryIndex` for sweeping and
+ * Entries live in `Slots`, which finds them by key. `KeyIndex` orders the values for listing, `ExpiryIndex` for sweeping and
  * `RangeIndex` for anti-entropy. The clock must not jump (see `ClusterClock`).
  */
 export class MemoryStore implements Store {
@@ -51,7 +54,9 @@ export class MemoryStore implements Store {
   readonly #assertions: Assertions;
   readonly #use: StorageUse;
   readonly #slots = new Slots();
+  /** Both have only values, so that a listing never walks over deletions. */
   readonly #keys = new KeyIndex(this.#slots);
+  readonly #locks = new KeyIndex(this.#slots);
   readonly #expiry = new ExpiryIndex(this.#slots);
   readonly #evictionOrder = new EvictionOrder(this.#slots);
   readonly #ranges: RangeIndex;
@@ -256,10 +261,11 @@ export class MemoryStore implements Store {
 
   restamp(restamp: Restamp): void {
     this.#expiredVersions.restamp(restamp);
-    for (const [key, slot] of this.#keys.after('', undefined)) {
+    for (const slot of this.#slots.used()) {
       const former = this.#slots.versionOf(slot);
       const version = restamp(former);
       if (version === former) continue;
+      const key = this.#slots.keyOf(slot);
       this.#ranges.remove(slot, key);
       this.#slots.setReading(slot, version);
       this.#ranges.add(slot, key);
@@ -303,7 +309,7 @@ export class MemoryStore implements Store {
     const limit = query.limit ?? Number.POSITIVE_INFINITY;
     const keys: string[] = [];
     let [looks, seen] = [0, ''];
-    for (const [key, slot] of this.#keys.after(query.prefix ?? '', query.cursor)) {
+    for (const [key, slot] of this.#listed(query)) {
       if (isReservedKey(key) && query.cursor !== LAST_RESERVED) return this.#keysAfterReserved(query, keys);
       if (looks++ === query.looks) return { keys, nextCursor: seen };
       seen = key;
@@ -313,6 +319,10 @@ export class MemoryStore implements Store {
       keys.push(key);
     }
     return { keys };
+  }
+
+  #listed({ prefix = '', cursor, onlyLocks }: KeyQuery): Iterable<KeyedSlot> {
+    return (onlyLocks ? this.#locks : this.#keys).after(prefix, cursor);
   }
 
   countValues(prefix: string): number {
@@ -474,7 +484,7 @@ export class MemoryStore implements Store {
 
   #add(entry: Entry, isMarker = false): number {
     const slot = this.#slots.add(entry, isMarker);
-    this.#keys.add(entry.key, slot);
+    this.#list(slot, entry.key, 'none');
     this.#link(slot, entry.key);
     return slot;
   }
@@ -482,10 +492,12 @@ export class MemoryStore implements Store {
   #replace(slot: number, entry: Entry, formerEndMs: number): boolean {
     if (!this.#assertions.holds(!this.#isSuperseded(entry, slot), 'a stored version never falls')) return false;
     const wasDeleted = this.#slots.isDeletion(slot);
+    const listing = this.#listingOf(slot);
     this.#onRelease?.(this.#slots.peekAt(slot, entry.key));
     this.#unlink(slot, entry.key);
     this.#slots.replace(slot, entry);
     this.#slots.extend(slot, formerEndMs);
+    this.#list(slot, entry.key, listing);
     this.#link(slot, entry.key);
     if (!(wasDeleted && this.#slots.isDeletion(slot))) this.#tellStored(slot, entry.key);
     return true;
@@ -518,13 +530,29 @@ export class MemoryStore implements Store {
     const key = this.#slots.keyOf(slot);
     const isValue = this.#slots.isValue(slot);
     this.#onRelease?.(this.#slots.peekAt(slot, key));
-    this.#keys.delete(key, slot);
+    if (isValue) this.#keys.delete(key, slot);
+    if (this.#listingOf(slot) === 'lock') this.#locks.delete(key, slot);
     this.#unlink(slot, key);
     this.#shares.release(slot);
     this.#slots.remove(slot);
     // The indexes of tasks and places must follow the store, even if nothing has changed for clients.
     if (!isValue || (why === 'evicted' && !isReservedKey(key))) return;
     for (const observer of this.#observersOf(key)) observer.removed(key, why === 'expired' ? why : 'deleted');
+  }
+
+  #listingOf(slot: number): Listing {
+    if (!this.#slots.isValue(slot)) return 'none';
+    return this.#slots.isLock(slot) ? 'lock' : 'value';
+  }
+
+  /** @param former how the slot has been listed so far */
+  #list(slot: number, key: string, former: Listing): void {
+    const listing = this.#listingOf(slot);
+    if (listing === former) return;
+    if (former === 'none') this.#keys.add(key, slot);
+    if (listing === 'none') this.#keys.delete(key, slot);
+    if (former === 'lock') this.#locks.delete(key, slot);
+    if (listing === 'lock') this.#locks.add(key, slot);
   }
 
   /** Adds an entry to the indexes that refer to it by slot. */

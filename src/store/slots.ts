@@ -1,5 +1,5 @@
 import { type Entry, endOf } from '../basics/entry.js';
-import { type ClockReading, isDeletion, type Version } from '../basics/version.js';
+import { type ClockReading, isDeletion, isLock, type Version } from '../basics/version.js';
 import type { EntryHash } from '../wire/key-space.js';
 import { EncodedKey } from './encoded-key.js';
 import { HashIndex } from './hash-index.js';
@@ -90,6 +90,12 @@ export class Slots {
     this.#free.push(slot);
   }
 
+  /** Iterates over the slots in use, in no particular order. */
+  *used(): Iterable<number> {
+    for (let slot = 0; slot < this.size + this.#free.length; slot++)
+      if (this.#rows.int32(slot, IS_MARKER) !== FREE) yield slot;
+  }
+
   /** Returns the next slot in use, wrapping around at the end. There must be one. */
   usedAfter(slot: number): number {
     const count = this.size + this.#free.length;
@@ -161,6 +167,10 @@ export class Slots {
 
   isDeletion(slot: number): boolean {
     return isDeletion({ origin: this.#originOf(slot) });
+  }
+
+  isLock(slot: number): boolean {
+    return isLock({ origin: this.#originOf(slot) });
   }
 
   /** Whether the slot contains a value, possibly expired, rather than a deletion or a marker. */

@@ -165,6 +165,7 @@ const TABLES: { readonly [Op in ReplicaOp]: OpTables<Op> } = {
       cursor,
       limit: required('limit', upTo(MAX_LISTED_KEYS)),
       isCurrent: flag('current'),
+      onlyLocks: flag('locks'),
     }),
     reply: {
       write: (reply, map) => {

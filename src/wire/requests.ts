@@ -116,6 +116,8 @@ export type ReplicaQuestion =
       readonly cursor?: string;
       readonly limit: number;
       readonly isCurrent?: true;
+      /** A node of 0.10.0 ignores this, and lists all keys. */
+      readonly onlyLocks?: true;
     }
   | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
   | {

@@ -88,14 +88,15 @@ function entryIn(outcome: ReadOutcome | Lookup): Entry | undefined {
 export async function* pagesOf(
   source: KeySource,
   prefixes: readonly string[],
-  { cursor: start, limit = MAX_LISTED_KEYS }: Pick<KeyQuery, 'cursor' | 'limit'>,
+  { cursor: start, limit = MAX_LISTED_KEYS, onlyLocks }: Pick<KeyQuery, 'cursor' | 'limit' | 'onlyLocks'>,
 ): AsyncGenerator<readonly ListedKey[], void, undefined> {
   // One extra key shows whether there is another page.
   const size = Math.min(limit + 1, MAX_LISTED_KEYS);
+  const query = { limit: size, ...(onlyLocks && { onlyLocks }) };
   for (const prefix of prefixes) {
     let cursor = start;
     do {
-      const page = await source.list({ prefix, limit: size, ...(cursor !== undefined && { cursor }) });
+      const page = await source.list({ ...query, prefix, ...(cursor !== undefined && { cursor }) });
       if (page.kind !== 'listed') throw new UnsureError(failedRead(page).text);
       yield page.items.filter(({ key }) => key.startsWith(prefix));
       cursor = page.nextCursor;

@@ -12,7 +12,7 @@ import { entriesOf, type KeySource, pagesOf } from './key-sources.js';
 
 export const MAX_LOCKS = 1000;
 
-/** Locks have no index. A page ends after this long, so that millions of other keys can't make the call time out. */
+/** A page ends after this long. Nodes of 0.10.0 list all keys, and millions of those would make the call time out. */
 const SEARCH_MS = 1000;
 
 /** A page also ends once its text has this many characters. */
@@ -55,7 +55,7 @@ async function* search(
   prefixes: readonly string[],
   start: Pick<KeyQuery, 'cursor'>,
 ): AsyncGenerator<{ readonly key: string; readonly lock?: Entry }> {
-  for await (const keys of pagesOf(source, prefixes, start)) {
+  for await (const keys of pagesOf(source, prefixes, { ...start, onlyLocks: true })) {
     // Only a read can tell if a key was listed without its version.
     const candidates = keys.filter(({ version }) => version === undefined || isLock(version));
     for await (const entries of entriesOf(source, candidates))

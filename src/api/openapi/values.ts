@@ -324,7 +324,7 @@ export function valuePaths(config: NodeConfig): Paths {
         summary: 'List locks and their holders',
         description:
           `Lists the keys that are marked as locks, in order and at most ${MAX_LOCKS} at a time. ` +
-          'Continue while the response has a `next_cursor`: among many other keys, a page may be short or empty.',
+          'Continue while the response has a `next_cursor`, even if its page is short or empty.',
         parameters: [...PAGING, query('limit', 'Maximum number of locks to return.', POSITIVE), CURRENT],
         responses: { 200: json('The locks.', 'LockPage', { locks: [] }), 400: text('Invalid parameter.') },
       },

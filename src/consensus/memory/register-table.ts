@@ -105,6 +105,8 @@ export class RegisterTable {
   #unshared: Register[] = [];
   /** The unshared registers that hold a large value. */
   readonly #large = new Set<Register>();
+  /** The registers that have had a `lockBallot`. `lockedKeys` drops those that no longer have one. */
+  readonly #locked = new Set<Register>();
   #forgetting: Timer | undefined;
   /** The position of a sweep that has yielded. */
   #sweep: Iterator<Register, undefined> | undefined;
@@ -154,6 +156,12 @@ export class RegisterTable {
     return register?.lockBallot !== undefined && this.#retention.isFenced(register);
   }
 
+  /** Returns at least every key for which `mayBeLocked` holds. */
+  lockedKeys(): readonly string[] {
+    for (const register of this.#locked) if (register.lockBallot === undefined) this.#locked.delete(register);
+    return [...this.#locked].map(({ key }) => key);
+  }
+
   /** Whether the store has a value that a lock may still replace. */
   storesDataUnderFence(key: string): boolean {
     return this.mayBeLocked(key) && !isLock(this.#store.lastVersion(key) ?? LOWEST);
@@ -163,7 +171,10 @@ export class RegisterTable {
   fence(register: Register, fenceMs: number, lockBallot: Ballot | undefined): void {
     const isNews = lockBallot !== undefined && compareVersions(lockBallot, register.lockBallot ?? LOWEST) > 0;
     if (fenceMs === 0 || !(isNews || fenceMs > register.fenceMs)) return;
-    if (isNews) register.lockBallot = lockBallot;
+    if (isNews) {
+      register.lockBallot = lockBallot;
+      this.#locked.add(register);
+    }
     register.fenceMs = Math.max(register.fenceMs, fenceMs);
     this.#renumber(register);
   }
@@ -455,6 +466,7 @@ export class RegisterTable {
     // It may still be listed as unshared.
     register.decided = undefined;
     this.#registers.delete(key);
+    this.#locked.delete(register);
     this.#changes.delete(register.serial);
     this.budget.remove(register);
     this.#options.onForgotten?.(key);

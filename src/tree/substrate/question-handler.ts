@@ -191,8 +191,10 @@ export class QuestionHandler {
     };
   }
 
-  async #keys(child: ChildSocket, id: number, { prefix, cursor, limit, isCurrent }: QuestionOf<'keys'>): Promise<void> {
-    const [{ calls }, query] = [this.#parts.cluster, { prefix, limit, ...(cursor !== undefined && { cursor }) }];
+  async #keys(child: ChildSocket, id: number, question: QuestionOf<'keys'>): Promise<void> {
+    const { calls } = this.#parts.cluster;
+    const { prefix, cursor, limit, isCurrent, onlyLocks } = question;
+    const query = { prefix, limit, ...(cursor !== undefined && { cursor }), ...(onlyLocks && { onlyLocks }) };
     child.questionsUnderWay++;
     const page = await (isCurrent ? calls.list(query) : calls.lookups.keys(query));
     child.questionsUnderWay--;

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { BadUsage, type ConnectOptions, connect, createSecret } from '../../../src/client/index.js';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { MemoryStore } from '../../../src/store/memory-store.js';
 import { run } from '../../unit/cli/harness.js';
 import { ask, metric } from '../support/ask.js';
 import { TreeNodes } from '../support/tree-nodes.js';
@@ -81,6 +82,15 @@ test('the name is host:pid by default, and is appended to the text of 0.9.0', as
 
 test.each(['', 'é'.repeat(33), 'a\nb', '\ud800', 7, true, null])('the name %j is refused', (name) => {
   expect(() => connect(node.url, { name } as ConnectOptions)).toThrow(BadUsage);
+});
+
+test.each(['member', 'child'])('no node walks over other keys for a listing on a %s', async (kind) => {
+  await Promise.all(Array.from({ length: 20 }, (_, at) => node.client.put(`walk-${kind}/${at}`, 'x')));
+  await clientOf().claim(`walk-${kind}/lock`);
+  const keys = vi.spyOn(MemoryStore.prototype, 'keys');
+  onTestFinished(() => keys.mockRestore());
+  expect(await clientOf({}, readers[kind]).locks(`walk-${kind}/`)).toHaveLength(1);
+  expect(new Set(keys.mock.results.flatMap(({ value }) => value.keys))).toEqual(new Set([`walk-${kind}/lock`]));
 });
 
 test('pages pass over other keys', async () => {

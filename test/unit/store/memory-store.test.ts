@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Entry } from '../../../src/basics/entry.js';
+import { DELETED, lockOrigin } from '../../../src/basics/version.js';
 import { MAX_EXPIRED_VERSIONS } from '../../../src/store/expiry.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
 import { footprint } from '../../../src/store/storage-use.js';
@@ -42,6 +43,21 @@ it('notifies listeners of each released value, whether overwritten or expired', 
   clock.advance(2000);
   store.stop();
   expect(gone).toEqual(['overwritten', 'expired']);
+});
+
+it('walks only over the entries that a listing returns', () => {
+  const keys = Array.from({ length: 600 }, (_, number) => `k${String(number).padStart(3, '0')}`);
+  const lock = (ms: number) => at(ms, 0, lockOrigin('n'));
+  for (const key of keys) put({ key, version: lock(1) });
+  for (const key of keys.slice(0, 400)) put({ key, version: at(2, 0, `${DELETED}n`) });
+  for (const key of keys.slice(300, 599)) put({ key, version: at(3) });
+  expect(store.keys({ looks: 300 })).toEqual({ keys: keys.slice(300) });
+  expect(store.keys({ looks: 1, onlyLocks: true })).toEqual({ keys: ['k599'] });
+
+  put({ key: 'k000', version: lock(4) });
+  store.forget('k599');
+  expect(store.keys({ looks: 1, onlyLocks: true })).toEqual({ keys: ['k000'] });
+  expect(store.keys({ limit: 2 }).keys).toEqual(['k000', 'k300']);
 });
 
 it('overwrites a short value in place, even while observed, unless it was read', () => {
