@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { claimIn } from '../client/claim-text.js';
 import { unconfirmedAfter } from '../client/doubt.js';
+import { ReadEntry } from '../client/entry.js';
 import {
   BadUsage,
   ClientError,
@@ -59,11 +60,14 @@ function keyIsLock(): ClientError {
 
 /** A node lets any caller delete a lock by its version, because that is how a holder releases it. */
 async function checkIsNote(key: string, { notes, signal }: ToolContext): Promise<void> {
-  const entry = await notes.getEntry(key, { signal }).catch((error: unknown) => {
+  // Unlike `getEntry`, `getMany` shows the mark of a lock.
+  const entries = await notes.getMany([key], { signal }).catch((error: unknown) => {
     // The agent can't have the version from reading this value.
     if (!(error instanceof NotReadable || hasCode(error, 'forbidden'))) throw error;
   });
-  if (entry && claimIn(entry)) throw keyIsLock();
+  const entry = entries?.get(key);
+  // The mark is missing if a proxy blocks `/v1/read`, so the text of a claim counts too.
+  if (entry && (ReadEntry.isListedAsLock(entry) || claimIn(entry))) throw keyIsLock();
 }
 
 function readingOf(entry: Entry, from = 0): ToolAnswer {

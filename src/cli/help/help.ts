@@ -134,8 +134,8 @@ Examples:
 
 Exits with 1 if the key is missing, the key is a lock, or the ETag doesn't match, and with 5 if the outcome is unknown.
 
---prefix asks first, and exits with 0 even if no key matches. It keeps queues, locks, and values that it can't
-decrypt. If it stops halfway, run it again.`,
+--prefix asks first, and exits with 0 even if no key matches. It keeps queues and locks. A key from
+"put --if-absent" is no lock. If it stops halfway, run it again.`,
   locks: `
 Examples:
   repram-node locks

@@ -1,8 +1,7 @@
-import { Cipher } from '../../client/cipher.js';
 import type { Client } from '../../client/client.js';
 import type { HoldOptions } from '../../client/types.js';
 import { counted, quoted } from '../../runtime/text.js';
-import { type ClientFlags, printResult, secretsOf } from '../client-options.js';
+import { type ClientFlags, printResult } from '../client-options.js';
 import { isConfirmed } from '../cluster/operator-options.js';
 import { readingClient } from '../cluster-client.js';
 import { EXIT, usageError } from '../errors.js';
@@ -25,14 +24,13 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
   if (prefix === '') throw usageError('an empty --prefix would delete every value; pass at least one character');
   // People may expect it to skip the prompt, as in `rm -rf`.
   if (flags.force) throw usageError('--force breaks one lock; with --prefix, pass --include-locks to break all');
-  const secret = secretsOf(io);
+  // A prefix may have both plain and encrypted values.
   const client = await readingClient(io, flags, { secret: false, isLasting: true });
   const includesLocks = flags.includeLocks === true;
   if (!(await isConfirmed(io, flags, () => question(io, client, prefix, includesLocks)))) return EXIT.failure;
 
   const { signal } = endOnSignal(io);
-  const cipher = secret ? new Cipher(secret) : undefined;
-  const sweep = new Sweep(client, { cipher, includesLocks, hold: flags.hold, signal });
+  const sweep = new Sweep(client, { includesLocks, hold: flags.hold, signal });
   const progress = (): string => `deleted ${counted(sweep.deleted, 'value')}`;
   try {
     await withProgressLine(io.stderr, progress, () => sweep.run(prefix));
@@ -42,30 +40,18 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
     if (signal.aborted) return signal.reason as number;
     throw error;
   }
-  const left = sweep.unreadable.count + sweep.changing.count;
-  const json = {
-    prefix,
-    deleted: sweep.deleted,
-    locks_kept: sweep.locks.count,
-    ...(left > 0 && { others_kept: left }),
-  };
+  const json = { prefix, deleted: sweep.deleted, locks_kept: sweep.locks.count };
   await printResult(io, flags, json, `${progress()}\n`);
   await reportKept(io, sweep);
-  return left > 0 ? EXIT.failure : EXIT.ok;
+  return EXIT.ok;
 }
 
-async function reportKept(io: CliIo, { locks, unreadable, changing, blocked }: Sweep): Promise<void> {
+async function reportKept(io: CliIo, { locks, blocked }: Sweep): Promise<void> {
   const report = async ({ count, first }: KeptKeys, noun: string, advice: string): Promise<void> => {
     const which = count === 1 ? `the ${noun}` : `${counted(count, noun)}, such as`;
     if (count > 0) await say(io, `kept ${which} ${quoted(first)}; ${advice}`);
   };
   await report(locks, 'lock', '"repram-node rm KEY --force" breaks a lock, and --include-locks breaks all');
-  await report(
-    unreadable,
-    'encrypted value',
-    'set the right REPRAM_VALUE_SECRET to tell values from locks, or pass --include-locks',
-  );
-  await report(changing, 'constantly changing value', 'stop the writers, or pass --include-locks');
   await report(blocked, 'blocked key', 'see "repram-node status", or pass --no-hold to delete data that is not a lock');
 }
 

@@ -128,6 +128,18 @@ test.each(['lock', 'renew_lock'])('after %s, no note is stored or deleted under 
   expect(await bob('store', undefined, { data: 'note' })).toMatchObject({ key });
 });
 
+test("an agent can't delete a lock by its version, whatever the lock's value", async () => {
+  const { key, bob } = await agents();
+  await fetch(`${node.url}/v1/data/${key}?lock=true`, {
+    method: 'PUT',
+    headers: { 'if-none-match': '*' },
+    body: 'ada',
+  });
+  const { version: only_if_version } = await bob('retrieve');
+  expect(await bob('delete', undefined, { only_if_version })).toMatchObject({ code: 'key_is_lock' });
+  expect(await node.client.get(key)).toBe('ada');
+});
+
 test('a lock above a day is refused', async () => {
   const { ada } = await agents();
   const [tooLong, refused] = [{ ttl_seconds: 86_401 }, { code: 'ttl_too_long' }];

@@ -135,22 +135,18 @@ describe('locks', () => {
     await Promise.all([lock('m/leader', 'ann'), lock('m/large', LARGE), node.client.put('m/data', 'ann')]);
     const { stdout, calls } = await cli('rm -p m/ -y --json');
     expect(JSON.parse(stdout)).toMatchObject({ deleted: 1, locks_kept: 2 });
-    expect(calls.filter(({ path }) => path.includes('data', '/v1/data'.length))).toMatchObject([{ method: 'DELETE' }]);
+    expect(await node.client.keys('m/')).toEqual(['m/large', 'm/leader']);
+    expect(calls.filter(({ path }) => /values=|^\/v1\/read/.test(path))).toEqual([]);
     expect(await cli('rm -p m/ -y --force')).toMatchObject({ code: 2, calls: [] });
     expect(await jsonOf('rm -p m/ -y --include-locks')).toMatchObject({ deleted: 2, locks_kept: 0 });
   });
 
-  test.each([
-    ['DELETE', 'ann'],
-    ['DELETE', LARGE],
-    ['GET', 'ann'],
-    ['GET', LARGE],
-  ])('rm --prefix keeps a lock that replaces a listed value just before its %s (%#)', async (method, value) => {
-    const key = `swap/${method}/${value.length}/leader`;
+  test.each(['ann', LARGE])('rm --prefix keeps a lock that replaces a listed value (%#)', async (value) => {
+    const key = `swap/${value.length}/leader`;
     await node.client.put(key, LARGE);
     let swapping: Promise<unknown> | undefined;
     const racing = async (call: HttpCall) => {
-      if (call.method === method && call.path.startsWith('/v1/data/'))
+      if (call.method === 'DELETE' && call.path.startsWith('/v1/data/'))
         swapping ??= node.client.delete(key).then(() => lock(key, value));
       await swapping;
       return request(call);

@@ -126,32 +126,31 @@ describe('rm --prefix', () => {
     for (const claim of claims) await claim.release();
   });
 
-  test('keeps named locks, large claims and values that it cannot decrypt, unless told otherwise', async () => {
-    for (const name of ['lock', 'locks/a', 'a.lock', 'clock', 'locked']) await node.client.create(`own/${name}`, 'ann');
+  test.each(['', ' --no-hold', ' --consistency one'])('keeps only marked locks: rm -p%s', async (flags) => {
+    for (const name of ['lock', 'locks/a', 'yarn.lock', 'package-lock.json', 'customer:john.lock:address'])
+      await node.client.put(`own/${name}`, 'ann');
+    await node.client.create('own/report.lock', 'ann');
+    await node.client.put('own/copy', `{"holder":"${'a'.repeat(32)}"}`);
+    await node.encryptedClient([secret]).put('own/secret', 'x');
     const claims = [
       await node.client.claim('own/large', { value: 'x'.repeat(40_000) }),
       await node.encryptedClient([secret]).claim('own/hidden'),
     ];
-    await node.encryptedClient([secret]).put('own/secret', 'x');
-    const { code, stdout, stderr } = await cli('rm -p own/ -y --json');
-    expect([code, JSON.parse(stdout)]).toEqual([1, { prefix: 'own/', deleted: 2, locks_kept: 5, others_kept: 1 }]);
-    expect(stderr).toMatch(/"own\/secret".*REPRAM_VALUE_SECRET/);
-    expect(await cli('rm -p own/ -y --include-locks')).toMatchObject({ code: 0, stdout: 'deleted 6 values\n' });
+    const { code, stdout } = await cli(`rm -p own/ -y --json${flags}`);
+    expect([code, JSON.parse(stdout)]).toEqual([0, { prefix: 'own/', deleted: 8, locks_kept: 2 }]);
+    expect(await node.client.keys('own/')).toEqual(['own/hidden', 'own/large']);
+    expect(await cli('rm -p own/ -y --include-locks')).toMatchObject({ code: 0, stdout: 'deleted 2 values\n' });
     for (const claim of claims) await claim.release();
   });
 
-  test.each([
-    ['claim', `{"holder":"${'a'.repeat(32)}"}`, 1, { deleted: 0, locks_kept: 1 }],
-    ['value', 'newer', 1, { deleted: 1, locks_kept: 0 }],
-    ['stream', 'newer', 5, { deleted: 0, others_kept: 1 }],
-  ])('checks again if a %s replaces what it has read', async (name, value, times, result) => {
-    await fill(`race/${name}`, 1);
-    let writes = 0;
+  test('deletes a value that changes before each attempt', async () => {
+    await fill('race/', 1);
     const racing = async (call: HttpCall) => {
-      if (call.method === 'DELETE' && writes++ < times) await node.client.put(`race/${name}0`, value);
+      if (call.method === 'DELETE') await node.client.put('race/0', 'newer');
       return request(call);
     };
-    expect(JSON.parse((await cli(`rm -p race/${name} -y --json`, { answer: racing })).stdout)).toMatchObject(result);
+    expect(await cli('rm -p race/ -y', { answer: racing })).toMatchObject({ code: 0, stdout: 'deleted 1 value\n' });
+    expect(await node.client.keys('race/')).toEqual([]);
   });
 
   test('empties a full node', async ({ onTestFinished }) => {

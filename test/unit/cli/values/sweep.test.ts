@@ -46,7 +46,7 @@ test.each([new Busy('busy', 503, 1000), new OutcomeUnknown('unknown')])(
         return error instanceof Busy;
       };
       const client = { keys: () => numbers(count), deleteInList: remove, getEntry: async () => undefined };
-      const options = { cipher: undefined, includesLocks: true, signal: new AbortController().signal };
+      const options = { includesLocks: true, signal: new AbortController().signal };
       const sweep = new Sweep(client as unknown as Client, options);
       await sweep.run('p');
       return sweep.deleted;
