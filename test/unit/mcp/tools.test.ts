@@ -23,6 +23,7 @@ function clientWith(...keys: readonly string[]) {
     create: vi.fn(write),
     delete: vi.fn(async () => true),
     getEntry: vi.fn(entryOf),
+    getMany: vi.fn(async ([key = '']: string[]) => new Map([[key, await entryOf(key)]])),
     wait: vi.fn(entryOf),
     keys: vi.fn(async function* (prefix: string) {
       yield* keys.filter((key) => key.startsWith(prefix));
