@@ -1,34 +1,28 @@
-import { orElse } from '../basics/error.js';
-import { ERROR_HEADER, isFromNode } from '../client/http-api.js';
+// The page's reads. Changes go through the client: see `changes.ts`.
+import { isFromNode } from '../client/http-api.js';
+import { recall, reloadWithoutData, remember } from './tab-storage.js';
 
-/** The `sessionStorage` key for the token, which is kept until the tab closes. */
-const KEY = 'repram-token';
+/** A read fails if no bytes arrive for this long. A large answer on a slow line may take longer in all. */
+const SILENCE_MS = 5000;
 
-let token = stored();
+export const REPLACED = 'This node has been replaced. Open this page on the new node.';
+export const NOT_RESPONDING = 'The node is not responding.';
 
-/** `sessionStorage` throws if the browser blocks site data. */
-function stored(): string | null {
-  return orElse(() => sessionStorage.getItem(KEY), null);
-}
+let token = recall('token');
 
 /** Sends this token with all later requests. */
 export function useToken(text: string): void {
   token = text;
-  try {
-    sessionStorage.setItem(KEY, text);
-  } catch {}
+  remember('token', text);
 }
 
 export function hasToken(): boolean {
-  return token !== null;
+  return token !== '';
 }
 
-/** Reloads the page, so that nothing that the token could read stays in it. */
 export function forgetToken(): void {
-  try {
-    sessionStorage.removeItem(KEY);
-  } catch {}
-  location.reload();
+  useToken('');
+  reloadWithoutData();
 }
 
 /** Resolves an API path relative to the page, so that it also works behind a proxy with a path prefix. */
@@ -39,11 +33,11 @@ export function urlOf(path: string): string {
 /** Sends a request to the node, with the token if there is one. */
 export function callNode(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers);
-  if (token !== null) headers.set('Authorization', `Bearer ${token}`);
+  if (hasToken()) headers.set('Authorization', `Bearer ${token}`);
   return fetch(urlOf(path), { cache: 'no-store', ...init, headers });
 }
 
-/** The node has answered, and a change has had no effect. The message is for the user. */
+/** The node or the page has refused a call. The message is for the user. */
 export class Refusal extends Error {
   readonly status: number;
 
@@ -53,34 +47,45 @@ export class Refusal extends Error {
   }
 }
 
-/**
- * Returns a successful response, or one with an `expected` status. Throws a `Refusal`, or any other error if the outcome
- * is unknown.
- */
-export async function ask(path: string, init: RequestInit, ...expected: readonly number[]): Promise<Response> {
-  const response = await callNode(path, { redirect: 'manual', ...init });
-  const { ok, status, type, headers } = response;
-  if (type === 'opaqueredirect') throw new Refusal('This node has been replaced. Open this page on the new node.');
+/** Returns the body of a successful response, or throws. Stops the download after at least `enoughBytes`. */
+export async function ask(path: string, init: RequestInit, enoughBytes = Number.POSITIVE_INFINITY): Promise<Blob> {
+  const request = new AbortController();
+  const signal = AbortSignal.any([request.signal, ...(init.signal ? [init.signal] : [])]);
+  const unlessSilent = <T>(step: Promise<T>): Promise<T> => {
+    const timer = setTimeout(() => request.abort(), SILENCE_MS);
+    return step.finally(() => clearTimeout(timer));
+  };
+  const response = await unlessSilent(callNode(path, { ...init, redirect: 'manual', signal }).then(checked));
+  const reader = response.body?.getReader();
+  const chunks: BlobPart[] = [];
+  for (let size = 0; reader && size < enoughBytes; ) {
+    const { done, value } = await unlessSilent(reader.read());
+    if (done) break;
+    chunks.push(value);
+    size += value.length;
+  }
+  await reader?.cancel();
+  return new Blob(chunks, { type: 'application/octet-stream' });
+}
+
+async function checked(response: Response): Promise<Response> {
+  const { ok, status, type } = response;
+  if (type === 'opaqueredirect') throw new Refusal(REPLACED);
   if (!isFromNode(response)) throw new Error(`A proxy returned ${status}.`);
-  if (ok || expected.includes(status)) return response;
-  if (headers.get(ERROR_HEADER) === 'key_is_lock') throw new Refusal('This key is a held lock.', status);
-  const text = `The node returned ${status}: ${(await response.text()).trim().slice(0, 300).replace(/\.$/, '')}.`;
-  throw status === 500 || status === 504 ? new Error(text) : new Refusal(text, status);
+  if (ok) return response;
+  const text = (await response.text()).trim().slice(0, 300).replace(/\.$/, '');
+  throw new Refusal(`The node returned ${status}${text && `: ${text}`}.`, status);
 }
 
 export async function askJson<T>(path: string, init: RequestInit): Promise<T> {
-  return (await ask(path, init)).json();
+  const body = await ask(path, init);
+  return JSON.parse(await body.text());
 }
 
 /** Explains an error from `ask`. Browsers' own texts for network errors and timeouts don't help. */
 export function reasonOf(error: unknown): string {
   const isOurs = error instanceof Error && error.name === 'Error';
-  return isOurs ? error.message : 'The node is not responding.';
-}
-
-/** The key goes in the query, because a proxy may rewrite it in the path. */
-export function keyPath(key: string, query: Readonly<Record<string, string>> = {}): string {
-  return pathOf('v1/data/', { key, ...query });
+  return isOurs ? error.message : NOT_RESPONDING;
 }
 
 /** Leaves out empty parameters. */

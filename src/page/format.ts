@@ -1,8 +1,15 @@
 import type { Overview, OverviewNode } from '../api/status/overview-json.js';
-import { durationText } from '../basics/duration.js';
 import { printable } from '../basics/text.js';
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
+
+/** Each with its length in seconds. */
+const TIME_UNITS = [
+  ['d', 86_400],
+  ['h', 3600],
+  ['min', 60],
+  ['s', 1],
+] as const;
 
 const number = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 
@@ -31,9 +38,13 @@ export function milliseconds(ms: number | undefined): string {
   return ms === undefined ? '' : `${count(ms < 10 ? ms : Math.round(ms))} ms`;
 }
 
-/** Rounds to whole seconds, because the page shows measured times. */
+/** Uses the largest unit that fits twice, and the next unit for the rest: `100 s`, `3 min`, `2 h 59 min`. */
 export function duration(ms: number): string {
-  return durationText(1000 * Math.max(0, Math.round(ms / 1000)));
+  const seconds = Math.max(0, Math.round(ms / 1000));
+  const [large, small] = TIME_UNITS.filter(([, size]) => seconds >= 2 * size);
+  if (large === undefined || small === undefined) return `${seconds} s`;
+  const rest = Math.floor((seconds % large[1]) / small[1]);
+  return `${Math.floor(seconds / large[1])} ${large[0]}${rest === 0 ? '' : ` ${rest} ${small[0]}`}`;
 }
 
 export function timeOfDay(ms: number): string {

@@ -1,15 +1,15 @@
 import { printable } from '../basics/text.js';
-import type { ValueMetadata } from '../client/connection/stream.js';
-import { DEFAULT_TTL_SECONDS, EXACT_PREFIX, originalTag, UNCONFIRMED_PARAMETER } from '../client/http-api.js';
-import { type Action, actionButtons, perform } from './actions.js';
-import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
+import { actionButtons, perform } from './actions.js';
+import { ask, askJson, pathOf, Refusal } from './call.js';
 import { byId, setText } from './dom.js';
+import { keepFocus } from './focus.js';
 import { bytes, duration, factsText } from './format.js';
-import { type ListPage, LiveList, PAGE_ROWS } from './list.js';
+import { deleteKey, describeKey, downloadKey, type KeyJson, setTtl, valuePath, writeKey } from './key-actions.js';
+import { liveList, PAGE_ROWS, type Row } from './list.js';
+import type { ListPage } from './pages.js';
 import { Poll } from './poll.js';
-import { type ShownValue, shownValue } from './value.js';
-
-type KeyJson = Pick<ValueMetadata, 'key' | 'size' | 'remaining_ttl' | 'etag' | 'lock'>;
+import { recall, remember, rememberField } from './tab-storage.js';
+import { MAX_TEXT, type ShownValue, shownValue } from './value.js';
 
 interface KeysJson {
   readonly keys: readonly KeyJson[];
@@ -18,77 +18,93 @@ interface KeysJson {
 
 type OpenKey = KeyJson & ShownValue;
 
-/** Lists the keys, follows the open key's value, and writes and deletes keys. */
+/** Lists the keys, follows the open key's value, and runs the form. */
 export class KeysView {
   readonly #key = byId<HTMLInputElement>('key');
+  readonly #value = byId<HTMLTextAreaElement>('value');
   readonly #ttl = byId<HTMLInputElement>('ttl');
-  readonly #prefix = byId<HTMLInputElement>('key-prefix');
+  readonly #prefix = rememberField('key-prefix', byId('key-prefix'));
   readonly #showActions = actionButtons(byId('key-actions'));
   readonly #poll = new Poll(
     byId('key-details'),
     (signal) => this.#read(signal),
     (found) => this.#draw(found),
   );
-  /** The TTLs of writes that no quorum has confirmed. A delete names them, or the value could come back. */
-  readonly #unconfirmed = new Map<string, string>();
   #openKey = '';
   #shown: OpenKey | undefined;
+  /** Whether the user has typed a value since they last opened or wrote a key. */
+  #hasNewValue = false;
 
   constructor() {
-    const list = new LiveList(byId('keys'), (cursor, signal) => this.#list(cursor, signal));
-    const form = byId<HTMLFormElement>('key-form');
-    const write = byId<HTMLButtonElement>('write');
+    const list = liveList(byId('keys'), (cursor, signal) => this.#list(cursor, signal));
     this.#prefix.addEventListener('input', () => list.restart());
-    form.addEventListener('submit', async (event) => {
+    this.#value.addEventListener('input', () => {
+      this.#hasNewValue = this.#value.value !== '';
+    });
+    byId<HTMLFormElement>('key-form').addEventListener('submit', (event) => {
       event.preventDefault();
-      // The field can't hold a line break, so it shows the open key escaped.
-      const key = this.#key.value === printable(this.#openKey) ? this.#openKey : this.#key.value;
-      this.#open(key);
-      if (event.submitter !== write) return;
-      write.disabled = true;
-      await perform(this.#write(key));
-      write.disabled = false;
+      void this.#submit(event.submitter?.id);
     });
     this.#ttl.addEventListener('keydown', (event) => {
       if (event.key !== 'Enter') return;
       event.preventDefault();
-      if (!event.repeat) write.click();
+      if (!event.repeat) byId(this.#hasNewValue ? 'write' : 'set-ttl').click();
     });
+    if (recall('key') !== '') this.#open(recall('key'));
+  }
+
+  async #submit(buttonId: string | undefined): Promise<void> {
+    // The field can't hold a line break, so it shows the open key escaped.
+    const key = this.#key.value === printable(this.#openKey) ? this.#openKey : this.#key.value;
+    const value = this.#value.value;
+    const ttl = this.#ttl.value.trim() || undefined;
+    this.#open(key);
+    if (buttonId === 'set-ttl') await perform(setTtl(key, ttl));
+    if (buttonId !== 'write') return;
+    const isWritten = await perform(writeKey(key, value, ttl));
+    if (!isWritten && key === this.#openKey) this.#hasNewValue = this.#value.value !== '';
   }
 
   #open(key: string): void {
     this.#key.value = printable(key);
     this.#openKey = key;
+    this.#hasNewValue = false;
+    remember('key', key);
     setText(byId('key-name'), printable(key));
     byId('opened').hidden = false;
     this.#poll.restart();
     byId('opened').scrollIntoView({ block: 'nearest' });
   }
 
-  async #list(cursor: string, signal: AbortSignal): Promise<ListPage> {
+  async #list(cursor: string, signal: AbortSignal): Promise<ListPage<Row>> {
     const prefix = this.#prefix.value;
     const query = { prefix, cursor, current: 'true', details: 'true', limit: PAGE_ROWS };
     const { keys, next_cursor: next } = await askJson<KeysJson>(pathOf('v1/keys', query), { signal });
-    const rows = keys.map((found) => ({
+    const items = keys.map((found) => ({
       name: found.key,
       facts: factsOf(found, bytes(found.size)),
-      actions: this.#actionsOn(found),
+      actions: deleteKey(found),
       open: () => this.#open(found.key),
     }));
-    return { rows, next, empty: prefix === '' ? 'There are no keys.' : 'No keys start with this prefix.' };
+    return { items, next, empty: prefix === '' ? 'There are no keys.' : 'No keys start with this prefix.' };
   }
 
-  /** Returns `null` if the key doesn't exist. Downloads the value only if it has changed. */
+  /** Returns `null` if the key doesn't exist. Downloads only the start of the value, and only if it has changed. */
   async #read(signal: AbortSignal): Promise<OpenKey | null> {
-    const [key, shown] = [this.#openKey, this.#shown];
-    const init = { method: 'POST', body: JSON.stringify({ keys: [key] }), signal };
-    const [found] = (await askJson<KeysJson>('v1/read?current=true&max_value_size=0', init)).keys;
+    const key = this.#openKey;
+    const shown = this.#shown;
+    const found = await describeKey(key, signal);
     if (found === undefined) return null;
     if (found.etag === shown?.etag) return { ...found, kind: shown.kind, text: shown.text };
-    const response = await ask(keyPath(key, { current: 'true' }), { signal }, 404);
-    if (!response.ok) return null;
-    const etag = originalTag(response.headers.get('ETag') ?? '');
-    return { ...found, etag, ...shownValue(new Uint8Array(await response.arrayBuffer())) };
+    try {
+      const body = await ask(valuePath(key), { signal }, MAX_TEXT);
+      // If the value has changed since `found`, the next poll sees another ETag and reads it again.
+      const size = body.size < MAX_TEXT ? body.size : Math.max(body.size, found.size);
+      return { ...found, ...shownValue(new Uint8Array(await body.arrayBuffer()), size) };
+    } catch (error) {
+      if (error instanceof Refusal && error.status === 404) return null;
+      throw error;
+    }
   }
 
   #draw(found: OpenKey | null | undefined): void {
@@ -97,31 +113,8 @@ export class KeysView {
     setText(byId('key-status'), found ? factsText(factsOf(found, found.kind)) : missing);
     setText(byId('key-value'), found?.text ?? '');
     byId('key-value').hidden = !found;
-    this.#showActions(found ? this.#actionsOn(found) : []);
-  }
-
-  #write(key: string): Action {
-    const [body, ttl] = [byId<HTMLTextAreaElement>('value').value, this.#ttl.value.trim()];
-    const run = async (signal: AbortSignal) => {
-      try {
-        const { status } = await ask(keyPath(key, { ttl: ttl && EXACT_PREFIX + ttl }), { method: 'PUT', body, signal });
-        if (status === 201) return 'Stored on a quorum (201).';
-        throw new Error('No quorum has confirmed it yet (202).');
-      } catch (error) {
-        if (!(error instanceof Refusal)) this.#unconfirmed.set(key, ttl || String(DEFAULT_TTL_SECONDS));
-        throw error;
-      }
-    };
-    return { verb: 'Write', subject: `key "${key}"`, run };
-  }
-
-  #actionsOn({ key, lock }: KeyJson): readonly Action[] {
-    const run = async (signal: AbortSignal) => {
-      const path = keyPath(key, { [UNCONFIRMED_PARAMETER]: this.#unconfirmed.get(key) ?? '' });
-      const { ok } = await ask(path, { method: 'DELETE', signal }, 404);
-      return ok ? 'Deleted.' : 'It was already gone.';
-    };
-    return lock ? [] : [{ verb: 'Delete', subject: `key "${key}"`, warning: 'This cannot be undone.', run }];
+    const actions = found ? [downloadKey(found.key), ...deleteKey(found)] : [];
+    keepFocus(byId('key-actions'), byId('key-name'), () => this.#showActions(actions));
   }
 }
 

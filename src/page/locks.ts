@@ -1,9 +1,11 @@
+import { claimIn } from '../client/claim-text.js';
 import type { ValueMetadata } from '../client/connection/stream.js';
-import { ACTION_MS } from './actions.js';
-import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
+import { askJson, pathOf, Refusal } from './call.js';
+import { client } from './changes.js';
 import { byId } from './dom.js';
 import { duration } from './format.js';
-import { LiveList, PAGE_ROWS, type Row } from './list.js';
+import { liveList, PAGE_ROWS, type Row } from './list.js';
+import { rememberField } from './tab-storage.js';
 import { bytesIn, shownValue } from './value.js';
 
 /** The value is absent if it is too large for a listing. */
@@ -25,13 +27,13 @@ const RELEASE_TRIES = 3;
 const DATE_AND_TIME = { dateStyle: 'medium', timeStyle: 'medium' } as const;
 
 export function startLocksView(): void {
-  const field = byId<HTMLInputElement>('lock-prefix');
-  const list = new LiveList(byId('locks'), async (cursor, signal) => {
+  const field = rememberField('lock-prefix', byId('lock-prefix'));
+  const list = liveList(byId('locks'), async (cursor, signal) => {
     const prefix = field.value;
     const path = pathOf('v1/locks', { prefix, cursor, current: 'true', limit: PAGE_ROWS });
     const { locks, next_cursor: next } = await askJson<{ locks: LockJson[]; next_cursor?: string }>(path, { signal });
     const empty = prefix === '' ? 'No locks are held.' : 'No locks start with this prefix.';
-    return { rows: locks.map(lockRow), next, empty };
+    return { items: locks.map(lockRow), next, empty };
   });
   field.addEventListener('input', () => list.restart());
 }
@@ -44,11 +46,14 @@ function lockRow(lock: LockJson): Row {
     `${duration(1000 * lock.remaining_ttl)} left unless renewed`,
     ...(lock.waiting ? ['others are waiting'] : []),
   ];
-  const isListed = (lock.value ?? lock.value_base64) !== undefined;
-  const details = isListed ? shownValue(bytesIn(lock.value, lock.value_base64)).text : '(too large to list)';
+  const details = isListed(lock) ? shownValue(bytesIn(lock.value, lock.value_base64)).text : '(too large to list)';
   const warning = `If ${holder ?? 'its holder'} is still running, it keeps working until it notices, alongside the next holder.`;
-  const run = (signal: AbortSignal) => release(lock, signal);
+  const run = () => release(lock);
   return { name: key, facts, text, details, actions: [{ verb: 'Release', subject: `lock "${key}"`, warning, run }] };
+}
+
+function isListed({ value, value_base64: base64 }: StoredLock): boolean {
+  return (value ?? base64) !== undefined;
 }
 
 const UNSURE =
@@ -56,25 +61,31 @@ const UNSURE =
   'Release it anyway, no matter who holds it?';
 
 /** A later holder may have taken the lock while the user was reading the question. It is spared unless they agree. */
-async function release(seen: LockJson, signal: AbortSignal, isOfAnyHolder = false): Promise<string> {
+async function release(seen: LockJson, isOfAnyHolder = false): Promise<string> {
   const { key } = seen;
   for (let tries = 0; tries < RELEASE_TRIES; tries++) {
-    const read = { method: 'POST', body: JSON.stringify({ keys: [key] }), signal };
+    const read = { method: 'POST', body: JSON.stringify({ keys: [key] }) };
     const [now] = (await askJson<{ keys: StoredLock[] }>('v1/read?current=true', read)).keys;
     if (!now?.lock) return 'Nothing changed: the lock was already free.';
-    if (!isOfAnyHolder && !isSameClaim(seen, now)) {
-      if (seen.value !== undefined) return 'Nothing changed: the lock has another holder now.';
-      // The timeout starts again, because the user may think for a long time.
-      if (confirm(UNSURE)) return release(seen, AbortSignal.timeout(ACTION_MS), true);
-      return 'Nothing changed: the lock may have another holder now.';
-    }
-    const { ok } = await ask(keyPath(key), { method: 'DELETE', headers: { 'If-Match': now.etag }, signal }, 404, 412);
-    if (ok) return 'Released.';
+    if (!isOfAnyHolder && !isSameClaim(seen, now)) return releaseChanged(seen);
+    if (await client.delete(key, { etag: now.etag })) return 'Released.';
   }
   throw new Refusal('The lock keeps changing. Try again.');
 }
 
-/** A renewal stores the same text, which has a random id of the holder. Its encrypted form differs each time. */
+async function releaseChanged(seen: LockJson): Promise<string> {
+  if (hasHolderId(seen)) return 'Nothing changed: the lock has another holder now.';
+  const isReadable = isListed(seen) && !seen.encrypted;
+  if (isReadable) throw new Refusal('The lock was renewed or has another holder. Check its row, and try again.');
+  return confirm(UNSURE) ? release(seen, true) : 'Nothing changed: the lock may have another holder now.';
+}
+
+/** A renewal stores the same text. That only proves the holder if the text has a random id. */
 function isSameClaim(seen: StoredLock, now: StoredLock): boolean {
-  return seen.etag === now.etag || (seen.value !== undefined && seen.value === now.value);
+  return seen.etag === now.etag || (hasHolderId(seen) && seen.value === now.value);
+}
+
+/** Our clients' locks have one. A lock that was taken over plain HTTP may have any value. */
+function hasHolderId({ value = '' }: StoredLock): boolean {
+  return claimIn({ text: () => value }) !== undefined;
 }

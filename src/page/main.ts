@@ -1,6 +1,6 @@
 import type { Overview } from '../api/status/overview-json.js';
 import { commandLine } from '../basics/notice.js';
-import { forgetToken, hasToken, urlOf, useToken } from './call.js';
+import { urlOf } from './call.js';
 import { clusterOf, type DisplayedCluster } from './cluster.js';
 import { byId, html, Keyed, set, setText, setTexts } from './dom.js';
 import { Rates, UsagePanel } from './figures.js';
@@ -14,7 +14,9 @@ import { ShortNames } from './names.js';
 import { Picture } from './picture.js';
 import { refreshAll } from './poll.js';
 import { QueueTable } from './queues.js';
+import { reloadWithoutData } from './tab-storage.js';
 import { NodeTable } from './table.js';
+import { TokenForm } from './token-form.js';
 
 const SIGNS = { good: '●', warn: '▲', bad: '✕' } as const;
 
@@ -24,18 +26,17 @@ const queues: QueueTable = new QueueTable(() => live.askIn(0));
 const figures = new UsagePanel();
 const happenings = new Happenings(byId('events'));
 const rates = new Rates();
-const tokenForm = byId('token-form');
+const tokenForm: TokenForm = new TokenForm(() => live.askIn(0));
 const findings = new Keyed(byId('findings'), newFinding);
 let latest: { readonly overview: Overview; readonly cluster: DisplayedCluster; readonly names: ShortNames } | undefined;
 let answeredMs = Date.now();
 let openAdvice: HTMLElement | undefined;
 
 function lock(text: string, asksForToken: boolean): void {
-  // A reload leaves none of the data behind.
-  if (latest !== undefined) location.reload();
+  if (latest !== undefined) reloadWithoutData();
   document.body.className = 'locked';
   setText(byId('pulse'), 'locked');
-  tokenForm.hidden = !asksForToken;
+  tokenForm.show(asksForToken);
   say([{ tone: 'warn', text }]);
 }
 
@@ -112,7 +113,7 @@ const live = new Live({
     const isFirst = latest === undefined;
     answeredMs = Date.now();
     document.body.className = 'live';
-    tokenForm.hidden = true;
+    tokenForm.show(false);
     setText(byId('pulse'), 'live');
     rates.add(overview);
     draw(overview);
@@ -149,16 +150,6 @@ for (const id of ['events', 'scroll', 'key-value']) byId(id).tabIndex = 0;
 new ResizeObserver(() => {
   if (latest !== undefined) picture.show(latest.overview, latest.cluster, latest.names);
 }).observe(byId('picture'));
-tokenForm.addEventListener('submit', (event) => {
-  event.preventDefault();
-  const field = byId<HTMLInputElement>('token');
-  useToken(field.value.trim());
-  field.value = '';
-  byId('forget').hidden = false;
-  live.askIn(0);
-});
-byId('forget').hidden = !hasToken();
-byId('forget').addEventListener('click', forgetToken);
 byId('close-advice').addEventListener('click', () => showAdvice());
 // The second click of a double click would repeat the action, or hit a button that has moved under the pointer.
 addEventListener(

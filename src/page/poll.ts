@@ -3,7 +3,6 @@ import { html, setText } from './dom.js';
 import { timeOfDay } from './format.js';
 
 const PERIOD_MS = 2000;
-const ANSWER_MS = 5000;
 
 const polls: { refresh(): void }[] = [];
 
@@ -49,7 +48,7 @@ export class Poll<T> {
 
   async #run(dropped: AbortSignal): Promise<void> {
     try {
-      const data = await this.#load(AbortSignal.any([dropped, AbortSignal.timeout(ANSWER_MS)]));
+      const data = await this.#load(dropped);
       if (dropped.aborted) return;
       this.#loadedMs = Date.now();
       this.#draw(data);

@@ -1,9 +1,10 @@
 import { orElse } from '../basics/error.js';
+import { printable } from '../basics/text.js';
 import { isEncrypted } from '../client/http-api.js';
 import { bytes } from './format.js';
 
 /** Maximum number of bytes to display for a text value and for a binary value. */
-const MAX_TEXT = 64 * 1024;
+export const MAX_TEXT = 64 * 1024;
 const MAX_BINARY = 1024;
 /** Bytes per row in the hex dump, chosen to fit on a phone screen. */
 const ROW = 8;
@@ -17,16 +18,29 @@ export interface ShownValue {
   readonly text: string;
 }
 
-export function shownValue(value: Uint8Array): ShownValue {
-  const text = textIn(value);
-  const most = text === undefined ? MAX_BINARY : MAX_TEXT;
-  const part = value.length > most ? `, showing the first ${bytes(most)}` : '';
-  const size = `${bytes(value.length)}${part}`;
-  if (text === undefined)
-    return { kind: `${isEncrypted(value) ? 'encrypted' : 'binary'}, ${size}`, text: dump(value.subarray(0, most)) };
-  // As a stream, the decoder drops a character that is cut in half.
-  const start = part ? new TextDecoder().decode(value.subarray(0, most), { stream: true }) : text;
-  return { kind: `text, ${size}`, text: start };
+/** @param size the size of the whole value, if `start` has only its first `MAX_TEXT` bytes or more */
+export function shownValue(start: Uint8Array, size: number = start.length): ShownValue {
+  const text = utf8In(start.subarray(0, MAX_TEXT), size > MAX_TEXT);
+  const isText = text !== undefined && !NO_TEXT.test(text);
+  const most = isText ? MAX_TEXT : MAX_BINARY;
+  const amount = `${bytes(size)}${size > most ? `, showing the first ${bytes(most)}` : ''}`;
+  if (isText) return { kind: `text, ${amount}`, text };
+  return { kind: `${isEncrypted(start) ? 'encrypted' : 'binary'}, ${amount}`, text: dump(start.subarray(0, most)) };
+}
+
+/** An error message is meant to be read, so a stray byte doesn't hide the rest. Drops a command's color codes. */
+export function messageText(data: Uint8Array): string {
+  if (isEncrypted(data)) return '(encrypted message)';
+  return new TextDecoder()
+    .decode(data)
+    .replace(/\p{Cc}\[[\d;]*m/gu, '')
+    .replace(/[^\t\n\r]+/g, printable);
+}
+
+/** Unlike a message, a task or its result may really be binary. */
+export function payloadText(data: Uint8Array, what: string): string {
+  if (isEncrypted(data)) return `(encrypted ${what})`;
+  return utf8In(data, false) === undefined || data.includes(0) ? `(binary ${what})` : messageText(data);
 }
 
 /** The bytes of a value in JSON. The node uses base64 unless the value is plain text. */
@@ -35,9 +49,10 @@ export function bytesIn(text: string | undefined, base64 = ''): Uint8Array {
   return Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
 }
 
-function textIn(value: Uint8Array): string | undefined {
-  const text = orElse(() => new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value), undefined);
-  return text === undefined || NO_TEXT.test(text) ? undefined : text;
+/** Returns `undefined` for invalid UTF-8. If the bytes were cut, drops half a character at their end. */
+function utf8In(value: Uint8Array, isCut: boolean): string | undefined {
+  const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+  return orElse(() => decoder.decode(value, { stream: isCut }), undefined);
 }
 
 function dump(value: Uint8Array): string {

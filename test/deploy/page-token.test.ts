@@ -44,6 +44,17 @@ describe.skipIf(chromium === undefined)('the page of a node that requires a clie
     expect(await tab.page.cookies()).toEqual([]);
   });
 
+  it('focuses the field, and says what is wrong with a pasted header', async () => {
+    const { tab } = await start();
+    await expect.poll(() => tab.focused(), WITHIN).toBe('input#token');
+    await enter(tab, `Bearer ${WRITER}`);
+    await tab.shows('#token-form', 'Leave out "Bearer". Enter only the token that follows it.');
+    await enter(tab, `"${WRITER}"`);
+    await tab.shows('#token-form', 'A token has only letters');
+    await enter(tab, WRITER);
+    await tab.shows('#keys', 'private-key');
+  });
+
   it('removes all data once the token is revoked', async () => {
     const { file, tab } = await start();
     await enter(tab, WRITER);

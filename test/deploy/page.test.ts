@@ -128,7 +128,7 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
   it('shows a queue once it has tasks, and fits the longest name', async () => {
     const name = 'q'.repeat(128);
     await page.click('nav a[href="#/queues"]');
-    await page.waitForSelector('#no-queues', { visible: true, ...WITHIN });
+    await shows('#queue-list', 'No queue has tasks.');
     expect(await page.$eval('#queues', (section) => section.checkVisibility())).toBe(false);
     const add = async () => (await nodes[1]?.request(`/v1/queues/${name}/add`, { method: 'POST', body: 'x' }))?.status;
     await expect.poll(add, WITHIN).toBe(201);

@@ -5,7 +5,7 @@ import { assess, type NodeFacts } from '../../src/operations/assessment.js';
 import { clusterOf, conditionOf } from '../../src/page/cluster.js';
 import { chartOf, idleText, Rates } from '../../src/page/figures.js';
 import { findingsOf } from '../../src/page/findings.js';
-import { stateText } from '../../src/page/format.js';
+import { duration, stateText } from '../../src/page/format.js';
 import { textOf } from '../../src/page/happenings.js';
 import { CHARACTER, isLeft, LABEL_GAP, layoutOf, namedIn, namedTransientsIn } from '../../src/page/layout.js';
 import { labelsFor, ShortNames } from '../../src/page/names.js';
@@ -351,4 +351,15 @@ test('shows a value as text if possible, and as a hex dump otherwise', () => {
   const { kind, text } = shownValue(Uint8Array.of(0x89, 0x50, 0x4e, 0x47, 0));
   expect(kind).toBe('binary, 5 B');
   expect(text).toMatch(/^0000 {2}89 50 4e 47 00 +·PNG·$/);
+});
+
+test.each([
+  [119, '119 s'],
+  [179, '2 min 59 s'],
+  [3600, '60 min'],
+  [179 * 60, '2 h 59 min'],
+  [3 * 3600 + 59, '3 h'],
+  [71 * 3600, '2 d 23 h'],
+])('shows %i seconds as "%s"', (seconds, text) => {
+  expect(duration(1000 * seconds)).toBe(text);
 });

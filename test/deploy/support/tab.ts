@@ -51,6 +51,15 @@ export class Tab {
     await this.page.locator(selector).click({ count });
   }
 
+  /** The label of the focused element, or its text, or its id. */
+  focused(): Promise<string> {
+    return this.page.evaluate(() => {
+      const element = document.activeElement as HTMLElement;
+      const text = element instanceof HTMLButtonElement ? element.innerText : `${element.localName}#${element.id}`;
+      return element.ariaLabel ?? text;
+    });
+  }
+
   async fill(fields: Readonly<Record<string, string>>): Promise<void> {
     for (const [id, text] of Object.entries(fields)) await this.page.locator(`#${id}`).fill(text);
   }
