@@ -150,6 +150,7 @@ describe.skipIf(chromium === undefined)("the page's view of keys", () => {
     const changeTtl = async (key: string, outcome: string, ttl = '179m') => {
       await tab.press('#keys', key);
       await tab.fill({ ttl });
+      await tab.page.focus('#ttl');
       await tab.page.keyboard.press('Enter');
       await tab.shows('#outcomes', `Set the TTL of key "${key}": ${outcome}`);
     };

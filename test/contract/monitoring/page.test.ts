@@ -5,7 +5,8 @@ import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json } from '../support/ask.js';
 import { TreeNodes } from '../support/tree-nodes.js';
 
-const MAX_PAGE_BYTES = 80_000;
+/** About 180 kB of the page are the client, which makes its changes. */
+const MAX_PAGE_BYTES = 280_000;
 const BROWSER = { headers: ['Accept: text/html,application/xhtml+xml,*/*;q=0.8'] };
 
 const nodes = new TreeNodes();
