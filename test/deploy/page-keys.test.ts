@@ -146,7 +146,8 @@ describe.skipIf(chromium === undefined)("the page's view of keys", () => {
     const bytes = Uint8Array.of(0, 0xff, 13, 10);
     await client.put('binary', bytes);
     await secretClient.put('secret', 'hidden');
-    const claim = await client.claim('lock', { ttl: '1h' });
+    await client.claim('lock', { ttl: '1h' });
+    const lock = await client.getEntry('lock');
     const changeTtl = async (key: string, outcome: string, ttl = '179m') => {
       await tab.press('#keys', key);
       await tab.fill({ ttl });
@@ -161,7 +162,7 @@ describe.skipIf(chromium === undefined)("the page's view of keys", () => {
     await changeTtl('secret', 'The same value');
     expect((await secretClient.getEntry('secret'))?.text()).toBe('hidden');
     await changeTtl('lock', 'Refused. This key is a held lock.');
-    expect(await claim.release()).toBe(true);
+    expect(await client.getInfo('lock')).toMatchObject({ version: lock?.version });
     await changeTtl('binary', 'Refused. The TTL must be a duration', 'soon');
 
     await tab.page.focus('#value');
