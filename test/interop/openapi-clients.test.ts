@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { createConfig, lintFromString } from '@redocly/openapi-core';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { generateSource } from 'oazapfts';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -39,6 +40,24 @@ const description = async () => json(await ask(node.port, 'GET', '/v1/openapi.js
 test('the description is valid OpenAPI 3.1', async () => {
   const validator = new Validator();
   expect([await validator.validate(await description()), validator.version]).toEqual([{ valid: true }, '3.1']);
+});
+
+/** Checks the rules of the specification that its JSON schema can't express, and the examples. */
+async function faultsIn(document: unknown): Promise<string[]> {
+  // A route without a token has no 4xx response of its own. Some paths mirror others on purpose.
+  const rules = { 'operation-4xx-response': 'off', 'no-path-trailing-slash': 'off' } as const;
+  const config = await createConfig({ extends: ['recommended-strict'], rules });
+  const problems = await lintFromString({ source: JSON.stringify(document), config });
+  return problems.map(({ ruleId, message, location }) => `${ruleId} at ${location[0]?.pointer}: ${message}`);
+}
+
+test("the description passes Redocly's strict rules", async () => {
+  expect(await faultsIn(await description())).toEqual([]);
+});
+
+test('those rules reject an operation id that is used twice', async () => {
+  const text = JSON.stringify(await description()).replace('"listOperations"', '"listTasks"');
+  expect(await faultsIn(JSON.parse(text))).toEqual([expect.stringMatching(/^operation-operationId-unique/)]);
 });
 
 test('a generated client writes a value and reads it back', async () => {

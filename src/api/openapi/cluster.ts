@@ -216,6 +216,6 @@ export const CLUSTER_PATHS: Paths = {
       },
     },
   },
-  [OPERATIONS_PATH]: readOnly('listTasks', 'List operations', json('All operations, newest first.', 'Tasks')),
+  [OPERATIONS_PATH]: readOnly('listOperations', 'List operations', json('All operations, newest first.', 'Tasks')),
   [`${OPERATIONS_PATH}/{id}`]: { get: one('getTask', 'Get the progress of an operation', OPERATION, 'Task') },
 };

@@ -97,7 +97,8 @@ function withWay(item: PathItem, tag: keyof typeof TAGS, { security, refusals }:
  */
 export function describeApi(config: NodeConfig, routes: readonly string[]): Json {
   const parts = { Values: valuePaths(config), Jobs: JOB_PATHS, State: STATE_PATHS, Cluster: CLUSTER_PATHS };
-  const openPaths = openPathsOf(config);
+  // A generated client must also work with nodes that protect their metrics.
+  const openPaths = openPathsOf({ protectMetrics: true });
   const paths: Record<string, Json> = Object.fromEntries(routes.map((path) => [path, {}]));
   for (const tag of ['Values', 'Jobs', 'State', 'Cluster'] as const) {
     for (const [path, item] of Object.entries(parts[tag])) {

@@ -68,6 +68,10 @@ describe('the OpenAPI description', () => {
     for (const [path, item] of Object.entries(paths)) expect(item, path).not.toEqual({});
   });
 
+  test.each(['/metrics', '/v1/metrics'])('lists the refusals of %s, although this node asks for no token', (path) => {
+    expect(Object.keys(api.description.paths[path].get.responses)).toEqual(expect.arrayContaining(['401', '403']));
+  });
+
   test('lists the methods of each route', async () => {
     for (const { path } of api.calls) {
       const { headers } = await ask(node.port, 'TRACE', path.replace(/\{\w+\}/, 'x'), { headers: ['Host: localhost'] });
@@ -330,7 +334,7 @@ describe('responses match the description for', () => {
 
   test('inspecting and changing a cluster', async () => {
     const { port } = node;
-    for (const id of ['listNodes', 'getNext', 'beginCluster', 'listGroups', 'listMigrations', 'listTasks'])
+    for (const id of ['listNodes', 'getNext', 'beginCluster', 'listGroups', 'listMigrations', 'listOperations'])
       await api.call(port, id, 200);
     await api.call(port, 'getNode', 200, { with: { id: 'api' } });
     await api.call(port, 'removeNode', 400, { with: { id: 'api' } });
@@ -427,7 +431,11 @@ describe('responses match the description for', () => {
   };
 
   test('a missing or wrong token', async () => {
-    const guarded = await startScriptedNode({ clientToken: 'token-of-a-client', adminToken: 'token-of-an-operator' });
+    const guarded = await startScriptedNode({
+      clientToken: 'token-of-a-client',
+      adminToken: 'token-of-an-operator',
+      protectMetrics: true,
+    });
     onTestFinished(() => guarded.stop());
     await callAll(guarded.port, 401);
     await callAll(guarded.port, 403, { headers: ['Authorization: Bearer token-of-nobody'] });
