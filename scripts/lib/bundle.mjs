@@ -1,16 +1,13 @@
 // Bundles each entry point into a few files, because loading hundreds of files makes startup four times slower.
-import { mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import { rolldown } from 'rolldown';
+import { licencesOf, packagesIn, sbomOf } from './bundled-packages.mjs';
 import { CLI, ROOT } from './prepare.mjs';
 import { selfContained } from './self-contained.mjs';
+import { withoutUnusedCode } from './unused-code.mjs';
 
 const { version: VERSION } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-/**
- * The real path of node_modules, which may be a symlink. Used to find the bundled packages, whose licences must ship
- * with them.
- */
-const PACKAGES = realpathSync(join(ROOT, 'node_modules')) + sep;
 
 const DIST = join(ROOT, 'dist');
 /** The CommonJS build. Node.js 20 and Jest can't `require` ES modules. */
@@ -44,7 +41,7 @@ export async function bundleNode() {
     // Some modules are deliberately imported both statically and dynamically.
     checks: { ineffectiveDynamicImport: false },
     resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
-    plugins: [selfContained(VERSION)],
+    plugins: [selfContained(VERSION), withoutUnusedCode()],
   });
   const { output } = await bundle.write({
     dir: folder,
@@ -64,9 +61,9 @@ export async function bundleNode() {
     sourcemapPathTransform: (path, map) => relative(ROOT, join(dirname(map), path)),
   });
   await bundle.close();
-  const packages = packagesOf(output.flatMap(({ moduleIds = [] }) => moduleIds));
-  writeFileSync(join(folder, 'LICENSES.txt'), packages.map(licenceOf).join(`\n${'-'.repeat(80)}\n\n`));
-  writeFileSync(join(DIST, 'bundled.cdx.json'), sbomOf(packages));
+  const packages = packagesIn(output);
+  writeFileSync(join(folder, 'LICENSES.txt'), licencesOf(packages));
+  writeFileSync(join(DIST, 'bundled.cdx.json'), sbomOf(packages, VERSION));
   for (const each of [folder, CJS]) write(join(each, 'package.json'), '{ "type": "commonjs" }\n');
   const { exports } = output.find(({ fileName }) => fileName === 'library.js');
   write(join(DIST, 'node', 'index.js'), `export { ${exports.join(', ')} } from './cli/library.js';\n`);
@@ -118,44 +115,4 @@ export function copyTypes(compiled) {
 function write(file, text) {
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, text);
-}
-
-function packagesOf(modules) {
-  const names = modules.filter((id) => id.startsWith(PACKAGES)).map(packageOf);
-  return [...new Set(names)].sort();
-}
-
-/** Returns the folder of a module's package, relative to node_modules. */
-function packageOf(id) {
-  const at = id.lastIndexOf(`${sep}node_modules${sep}`) + `${sep}node_modules${sep}`.length;
-  const [scope, name] = id.slice(at).split(sep);
-  return id.slice(PACKAGES.length, at) + (scope.startsWith('@') ? `${scope}/${name}` : scope);
-}
-
-function licenceOf(name) {
-  const folder = join(PACKAGES, name);
-  const { version, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
-  const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry));
-  const text = file === undefined ? `Licence: ${license}\n` : readFileSync(join(folder, file), 'utf8');
-  return `${name} ${version}\n\n${text}`;
-}
-
-/**
- * Lists the bundled packages as a CycloneDX SBOM for vulnerability scanners. `npm audit` sees only installed packages,
- * which lack some of the bundled ones and may have other versions.
- */
-function sbomOf(packages) {
-  const components = packages.map((folder) => {
-    const { name, version } = JSON.parse(readFileSync(join(PACKAGES, folder, 'package.json'), 'utf8'));
-    return { type: 'library', name, version, purl: `pkg:npm/${name.replace('@', '%40')}@${version}` };
-  });
-  const sbom = {
-    bomFormat: 'CycloneDX',
-    specVersion: '1.5',
-    version: 1,
-    metadata: { component: { type: 'application', name: 'repram-node', version: VERSION } },
-    // The same version of a package can be installed in several folders, but CycloneDX forbids duplicates.
-    components: [...new Map(components.map((component) => [component.purl, component])).values()],
-  };
-  return `${JSON.stringify(sbom, null, 2)}\n`;
 }

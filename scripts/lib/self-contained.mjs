@@ -20,10 +20,6 @@ export function selfContained(version) {
       if (id === join(SOURCE, 'runtime', 'version.ts')) return constant('VERSION', version);
       if (id === join(SOURCE, 'api', 'monitoring', 'page-html.ts'))
         return constant('PAGE_HTML', readFileSync(join(ROOT, 'dist', 'page', 'index.html'), 'utf8'));
-      // We use no pino transports. Their workers are separate files, which some bundlers try to find.
-      if (id.endsWith(join('pino', 'lib', 'transport.js'))) return 'module.exports = undefined;';
-      // `whatwg-encoding` only reads byte order marks for us, so it needs none of these code pages.
-      if (id.endsWith(join('iconv-lite', 'lib', 'index.js'))) return 'module.exports = undefined;';
     },
     transform(code, id) {
       // Rolldown doesn't follow `createRequire`, so it would leave those packages out.
