@@ -59,8 +59,9 @@ export class PageRoutes {
     const name = new URLSearchParams(query).get('queue');
     const outside = name && scope.refusalOf({ names: 'queue' }, name);
     if (outside) return replyRefusal(res, 'out_of_scope', outside);
+    const overview = await this.#overview.current(scope);
     const queue = name ? queueDetails(this.#parts.core.jobs, this.#backlogs, name) : undefined;
-    replyJson(res, 200, { ...this.#overview.current(scope), queue });
+    replyJson(res, 200, { ...overview, queue });
   }
 
   async #sendPage(req: IncomingMessage, res: ServerResponse): Promise<void> {

@@ -26,7 +26,7 @@ import { Survey } from './survey.js';
 import { contentsFor, usageOf } from './usage.js';
 import { vitalsOf } from './vitals.js';
 
-/** No request waits for the poll, so a stalling node gets enough time to say that it stalls. */
+/** No request waits for a whole poll, so a stalling node gets enough time to say that it stalls. */
 const POLL_TIMEOUT_MS = 4000;
 
 export interface OverviewParts {
@@ -52,10 +52,11 @@ export class ClusterOverview {
     this.#survey = new Survey(parts.core.clock, parts.askNode, POLL_TIMEOUT_MS);
   }
 
-  current(scope: Scope): Overview {
+  async current(scope: Scope): Promise<Overview> {
     const { config, self, core } = this.#parts;
-    const { role, transient } = core.tree;
     askOthers(core, this.#survey);
+    await this.#survey.newcomersAnswered();
+    const { role, transient } = core.tree;
     const view = viewFor(scope, core, this.#survey);
     const { members, candidates, facts, assessment } = view;
     const { loss, rejected, expiring } = valuesOf(WARNINGS, { core, view });

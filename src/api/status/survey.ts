@@ -12,10 +12,14 @@ const KEPT_MS = 20_000;
 const ANSWER_MS = 1000;
 const AT_A_TIME = 16;
 
-type SurveyedNode = Pick<Member, 'id' | 'address'>;
+/** A transient doesn't know when its possible parents restart, so they have no `arrival`. */
+type SurveyedNode = Pick<Member, 'id' | 'address'> & Partial<Pick<Member, 'arrival'>>;
 
 /**
  * Polls other nodes for their status. It only polls on request, and the rate doesn't depend on the number of requests.
+ *
+ * A newcomer, which has joined, returned or restarted since the last request, is asked at once. Otherwise it would pass
+ * for ready until the next round.
  */
 export class Survey {
   readonly #clock: Clock;
@@ -25,6 +29,10 @@ export class Survey {
   readonly #answers = new Map<string, { readonly answer: NodeAnswer; readonly atMs: number }>();
   /** Ids of the nodes that didn't respond to the last poll. */
   readonly #silent = new Set<string>();
+  /** The `arrival` of each node in the last request. */
+  #arrivals: ReadonlyMap<string, number> = new Map();
+  /** The running polls of newcomers. */
+  readonly #firstPolls = new Set<Promise<unknown>>();
   #round: Promise<void> | undefined;
   #nextMs = Number.NEGATIVE_INFINITY;
 
@@ -46,8 +54,12 @@ export class Survey {
     return this.#silent.has(id);
   }
 
-  /** Starts polling `nodes` in the background, unless the last poll is still running or was too recent. */
+  /** Starts polling `nodes` in the background. If the last round is still running or too recent, only newcomers are asked. */
   ask(nodes: readonly SurveyedNode[]): void {
+    const newcomers = nodes.filter((node) => !this.#isCurrent(node));
+    const others = nodes.filter((node) => this.#isCurrent(node));
+    this.#arrivals = new Map(nodes.map(({ id, arrival = 0 }) => [id, arrival]));
+    if (newcomers.length > 0) this.#askNewcomers(newcomers);
     const nowMs = this.#clock.monotonicMs();
     if (this.#round !== undefined || nowMs < this.#nextMs) return;
     const roundMs = Math.max(ROUND_MS, nodes.length * ROUND_PER_NODE_MS);
@@ -55,14 +67,32 @@ export class Survey {
     for (const [id, { atMs }] of this.#answers) if (nowMs - atMs > 2 * roundMs + KEPT_MS) this.#answers.delete(id);
     const ids = new Set(nodes.map(({ id }) => id));
     for (const id of this.#silent) if (!ids.has(id)) this.#silent.delete(id);
-    this.#round = this.#askAll(nodes).finally(() => {
+    this.#round = this.#askAll(others).finally(() => {
       this.#round = undefined;
     });
   }
 
-  /** Waits for the current poll, but no longer than one node may take to answer. */
+  /** Waits for all running polls, but no longer than one node may take to answer. */
   async answered(): Promise<void> {
-    if (this.#round !== undefined) await within(this.#clock, this.#round, ANSWER_MS);
+    await within(this.#clock, Promise.all([this.#round, ...this.#firstPolls]), ANSWER_MS);
+  }
+
+  /** Waits for the newcomers' first responses, but no longer than one node may take to answer. */
+  async newcomersAnswered(): Promise<void> {
+    await Promise.all(this.#firstPolls);
+  }
+
+  #isCurrent({ id, arrival = 0 }: SurveyedNode): boolean {
+    return this.#arrivals.get(id) === arrival;
+  }
+
+  #askNewcomers(nodes: readonly SurveyedNode[]): void {
+    for (const { id } of nodes) {
+      this.#answers.delete(id);
+      this.#silent.delete(id);
+    }
+    const poll = within(this.#clock, this.#askAll(nodes), ANSWER_MS).finally(() => this.#firstPolls.delete(poll));
+    this.#firstPolls.add(poll);
   }
 
   async #askAll(nodes: readonly SurveyedNode[]): Promise<void> {
@@ -70,6 +100,8 @@ export class Survey {
     const askOneByOne = async (): Promise<void> => {
       for (let node = left.pop(); node !== undefined; node = left.pop()) {
         const answer = await this.#askNode(node.address, this.#timeoutMs);
+        // The node has restarted or gone in the meantime.
+        if (!this.#isCurrent(node)) continue;
         if (answer === undefined) {
           this.#silent.add(node.id);
           continue;
