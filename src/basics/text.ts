@@ -5,6 +5,11 @@ export function listed(names: readonly string[], most = 3): string {
   return shown.length < 2 ? shown.join() : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}`;
 }
 
+/** Replaces "this node" in a node's own words with its id, because they may be read on any node. */
+export function naming(id: string, text: string): string {
+  return text.replace(/\bthis node\b/gi, () => id);
+}
+
 const BEYOND_LATIN1 = /[\u0100-\uffff]/;
 
 /** Returns the memory that a string's characters take. One character beyond Latin-1 doubles the size of all of them. */

@@ -1,7 +1,7 @@
 import { groupBy } from '../basics/group-by.js';
 import { holdsForMajority, majorityOf } from '../basics/majority.js';
 import { commandLine, type Notice } from '../basics/notice.js';
-import { listed } from '../basics/text.js';
+import { listed, naming } from '../basics/text.js';
 import type { VotersReport } from '../consensus/list/voter-status.js';
 import { BEGIN_ADVICE, type Blocked, beginAdvice, blockedText } from '../consensus/memory/blocks.js';
 import { STALLING_ADVICE } from '../gossip/peers/loop-lag.js';
@@ -31,6 +31,10 @@ const BEGIN = 'repram-node begin';
 const PLAN = 'repram-node group plan';
 /** Another node chooses the command that it advises, so it must have nothing that a shell would interpret. */
 const PLAIN_COMMAND = /^repram-node [\w :-]{1,100}$/;
+
+/** The calls that need a majority of the voters. */
+export const VOTED_CALLS = ['locks', 'counters', 'queues', 'deletes', 'conditional writes'] as const;
+const QUORUM_READS = 'quorum reads';
 
 const STALLING = 'stalling repeatedly';
 const UNABLE = 'on the voter list, but unable to vote';
@@ -445,9 +449,10 @@ export function isUp({ state, uncounted }: NodeFacts): boolean {
 }
 
 function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
-  if (state === 'removed') return { state, detail: `${id} serves no clients: ${answer?.waiting ?? 'it was removed'}` };
-  if (answer?.stalled !== undefined) return { state: 'stalled', detail: `${id} cannot replicate: ${answer.stalled}` };
-  if (answer?.waiting !== undefined) return { state: 'not ready', detail: `${id} reports: ${answer.waiting}` };
+  const { stalled, waiting } = answer ?? {};
+  if (state === 'removed') return { state, detail: `${id} serves no clients: ${waiting ?? 'it was removed'}` };
+  if (stalled !== undefined) return { state: 'stalled', detail: `${id} cannot replicate: ${naming(id, stalled)}` };
+  if (waiting !== undefined) return { state: 'not ready', detail: `${id} reports: ${naming(id, waiting)}` };
   return undefined;
 }
 
@@ -455,19 +460,26 @@ function assessAttachment(
   { parent, isCutOff, objection, members = [] }: ParentFacts,
   self: NodeFacts | undefined,
 ): AdvisedAssessment {
+  const id = nameOf(self);
+  const failing = `${callsText([...VOTED_CALLS, QUORUM_READS])} fail${onDefaultCalls(self)}`;
   if (parent === undefined) {
-    const message = objection ?? 'check the network; if its seeds are gone for good, restart it with other seeds';
+    const usual = `check the network; if its seeds are gone for good, restart ${id} with other seeds`;
+    const message = objection === undefined ? usual : naming(id, objection);
     return {
       state: 'no quorum',
-      detail: `this node has no parent, and queues writes until it finds one${onDefaultCalls(self)}`,
+      detail: `${id} has no parent, and queues writes until it finds one; ${failing}`,
       ...advising([{ code: 'no_parent', message }]),
       problem: 'no parent',
     };
   }
   if (!isCutOff)
-    return assessVoting(parent, members) ?? { state: 'healthy', detail: `writes to this node go through ${parent}` };
-  const detail = `this node's parent, ${parent}, is cut off from the majority, so values may be out of date${onDefaultCalls(self)}`;
+    return assessVoting(parent, members) ?? { state: 'healthy', detail: `writes to ${id} go through ${parent}` };
+  const detail = `${id}'s parent, ${parent}, is cut off from the majority, so values may be out of date; ${failing}`;
   return { state: 'degraded', detail, problem: 'no parent' };
+}
+
+function nameOf(self: NodeFacts | undefined): string {
+  return self?.id ?? 'this node';
 }
 
 /** Returns what delays or blocks a transient's calls, if anything. Only a member can act on it. */
@@ -547,9 +559,10 @@ function reporting(nodes: readonly NodeFacts[], problem: keyof Problems): readon
 function clause(nodes: readonly NodeFacts[], condition: string, reason?: string): readonly string[] {
   const [first] = nodes;
   if (first === undefined) return [];
-  if (nodes.length === 1) return [`${first.id} is ${condition}${reason === undefined ? '' : ` (${reason})`}`];
+  const why = reason === undefined ? undefined : naming(first.id, reason);
+  if (nodes.length === 1) return [`${first.id} is ${condition}${why === undefined ? '' : ` (${why})`}`];
   const ids = nodes.map(({ id }) => id);
-  return [`${listed(ids)} are ${condition}${reason === undefined ? '' : ` (${first.id}: ${reason})`}`];
+  return [`${listed(ids)} are ${condition}${why === undefined ? '' : ` (${first.id}: ${why})`}`];
 }
 
 function whatWorks(nodes: readonly NodeFacts[], failing: string, otherEnclaves: readonly EnclaveCount[]): string {
@@ -562,7 +575,7 @@ function whatWorks(nodes: readonly NodeFacts[], failing: string, otherEnclaves: 
   return canVote ? `writes still work${except}` : `plain writes still work${except}, but locks may fail`;
 }
 
-/** Returns "locks", "quorum reads", both, or an empty text. */
+/** Names the calls that fail. Returns an empty text if all calls work. */
 function failingCalls(
   nodes: readonly NodeFacts[],
   { name, live, replicas }: EnclaveCount,
@@ -574,7 +587,11 @@ function failingCalls(
   const canRead = votersForWrites(own)
     ? canLock
     : live - upstreamIn(nodes, name).length >= readQuorumSize(replicas, replication);
-  return [...(canLock ? [] : ['locks']), ...(canRead ? [] : ['quorum reads'])].join(' and ');
+  return callsText([...(canLock ? [] : VOTED_CALLS), ...(canRead ? [] : [QUORUM_READS])]);
+}
+
+export function callsText(calls: readonly string[]): string {
+  return listed(calls, calls.length);
 }
 
 function adviceOnUnable(nodes: readonly NodeFacts[]): Tip | undefined {
@@ -642,12 +659,12 @@ function adviceOnRoots(nodes: readonly NodeFacts[], self: NodeFacts | undefined)
   if (theirs.length === 0) return undefined;
   if (!theirs.some(({ isRoot, state }) => isRoot && state === 'alive')) {
     const rest = 'if its network works, it needs no action and will catch up when they answer';
-    return { code: 'roots', problem: 'roots', message: `this node can't reach the roots; ${rest}` };
+    return { code: 'roots', problem: 'roots', message: `${nameOf(self)} can't reach the roots; ${rest}` };
   }
   const isAmiss = theirs.some(isMissing) || (self?.uncounted === 'non-voting' && adviceOnStrayVoters(nodes));
   if (!isAmiss) return undefined;
   const own = nodes.filter((node) => isMissing(node) && !isUpToRoots(node, self)).map(({ id }) => id);
-  const rest = own.length === 0 ? 'this node needs no action' : `only restart or remove ${listed(own)}`;
+  const rest = own.length === 0 ? `${nameOf(self)} needs no action` : `only restart or remove ${listed(own)}`;
   return { code: 'roots', problem: 'roots', message: `the network's owner looks after the roots, so ${rest}` };
 }
 
@@ -680,8 +697,9 @@ function adviceOnMissing(nodes: readonly NodeFacts[]): Tip | undefined {
   const command = 'repram-node nodes rm --dead';
   const restart = `restart the dead ${subject}, or remove ${them} with "${command}"`;
   if (!needsForce(nodes)) return { code: 'down', problem: 'down', message: restart, command };
+  const self = nodes.find(({ isSelf }) => isSelf);
   const message =
-    `restart the missing ${subject}, or check the network: this node may be cut off from ${them}. ` +
+    `restart the missing ${subject}, or check the network: ${nameOf(self)} may be cut off from ${them}. ` +
     `If ${they} gone for good, run "${command} --force". That may lose recent data, ` +
     `and if ${they} still running, a lock can be granted twice`;
   return { code: 'majority_lost', problem: 'majority lost', message, command: `${command} --force` };

@@ -56,7 +56,13 @@ export function clusterOf(overview: Overview): DisplayedCluster {
       transients.set(id, { id, isSelf: false, parent: teller.id, isAdrift: !isLive(teller) });
     }
   }
-  return { substrates, transients: [...transients.values()].sort(inOrder) };
+  // A member that has come back as an attached node is only news while the voters still miss it.
+  const hasAttached = ({ id, state, voter }: OverviewNode) =>
+    ['left', 'removed'].includes(state) && !voter && transients.get(id)?.isAdrift === false;
+  return {
+    substrates: substrates.filter((node) => !hasAttached(node)),
+    transients: [...transients.values()].sort(inOrder),
+  };
 }
 
 /** Groups the substrates to draw by enclave, starting with this node's enclave. */

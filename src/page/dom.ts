@@ -1,8 +1,14 @@
-// Helpers for building and updating the DOM. They insert text, never HTML.
+// Helpers for building and updating the DOM. They insert text, never HTML, and escape what could disguise a text.
+import { printable } from '../basics/text.js';
 
 const SVG = 'http://www.w3.org/2000/svg';
 
 type Attributes = Readonly<Record<string, string | number>>;
+
+/** Escapes control characters and the characters that reorder text, but keeps line breaks and tabs. */
+export function visible(text: string): string {
+  return text.replace(/[^\t\n\r]+/g, printable);
+}
 
 export function byId<T extends HTMLElement>(id: string): T {
   const element = document.getElementById(id);
@@ -13,7 +19,7 @@ export function byId<T extends HTMLElement>(id: string): T {
 export function html(tag: string, className = '', ...children: readonly (Node | string)[]): HTMLElement {
   const element = document.createElement(tag);
   if (className !== '') element.className = className;
-  element.append(...children);
+  element.append(...children.map((child) => (typeof child === 'string' ? visible(child) : child)));
   return element;
 }
 
@@ -36,13 +42,14 @@ export function svg<K extends keyof SVGElementTagNameMap>(
 /** Sets only the attributes that changed, to avoid needless repaints and screen reader announcements. */
 export function set(element: Element, attributes: Attributes): void {
   for (const [name, value] of Object.entries(attributes)) {
-    const text = typeof value === 'number' ? String(Math.round(value * 10) / 10) : value;
+    const text = typeof value === 'number' ? String(Math.round(value * 10) / 10) : visible(value);
     if (element.getAttribute(name) !== text) element.setAttribute(name, text);
   }
 }
 
 export function setText(element: Element, text: string): void {
-  if (element.textContent !== text) element.textContent = text;
+  const shown = visible(text);
+  if (element.textContent !== shown) element.textContent = shown;
 }
 
 /** Sets the texts of the elements in order. */

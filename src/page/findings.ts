@@ -1,5 +1,6 @@
 import type { Overview, OverviewNode } from '../api/status/overview-json.js';
 import type { Notice } from '../basics/notice.js';
+import { naming } from '../basics/text.js';
 import type { Assessment, ProblemKind } from '../operations/assessment.js';
 import { type DisplayedCluster, NEARLY_FULL, nodesWith } from './cluster.js';
 import { count, duration, names } from './format.js';
@@ -46,6 +47,8 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
   const { notices } = overview;
   const state = notices.find(({ code }) => code === 'state');
   const others = notices.filter((notice) => notice !== state).map(noticeFinding);
+  const failures = failedWrites(overview, recent);
+  const hasRecovered = overview.assessment.state === 'healthy';
   const all = [
     { ...headline(overview.assessment, others), ...(state && { notice: state }) },
     // If the cluster is healthy, the missing nodes are volunteers.
@@ -56,12 +59,14 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
     ...(isHealthy ? [] : suspectFindings(cluster)),
     ...adrift(cluster),
     ...why(overview),
-    ...writes(recent),
+    ...(hasRecovered ? [] : failures),
     ...storage(overview),
   ];
   // Notices are too long for a headline, so they follow it.
   const sorted = all.sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]);
-  return [...sorted.slice(0, 1), ...others, ...sorted.slice(1), ...zoneFindings(overview)];
+  // Past failures never replace the headline of a healthy cluster, so that the page agrees with `status`.
+  const past = hasRecovered ? failures.map((finding): HealthFinding => ({ ...finding, tone: 'warn' })) : [];
+  return [...sorted.slice(0, 1), ...others, ...sorted.slice(1), ...past, ...zoneFindings(overview)];
 }
 
 /** A message may start with a node id, so it isn't capitalised. It may contain a countdown, so it counts as `time`. */
@@ -118,6 +123,7 @@ function headline({ state, detail, problem, blocked }: Assessment, warnings: rea
 
 /** Says how many more failures this node's enclave can survive. A transient only knows its queue. */
 function margin({
+  node_id: id,
   enclaves: [own],
   voters,
   nodes,
@@ -132,7 +138,7 @@ function margin({
   if (assessment.state === 'removed') return [];
   const { live, replicas, quorum } = own;
   if (replicas === 1 && live === 1) {
-    const text = nodes.length === 1 ? 'This node is alone' : 'This node is the only one in its enclave';
+    const text = nodes.length === 1 ? `${id} is alone` : `${id} is the only node in its enclave`;
     return [{ tone: 'warn', text: `${text}, so its writes are not replicated.`, advice: 'alone' }];
   }
   if (voters === undefined) return replicaMargin(own);
@@ -197,27 +203,27 @@ function adrift({ transients }: DisplayedCluster): readonly HealthFinding[] {
   return [{ tone: 'warn', text: `${names(lost)} ${verb} lost the node that ${it} attached to.`, advice: 'adrift' }];
 }
 
-function why({ alone }: Overview): readonly HealthFinding[] {
+function why({ node_id: id, alone }: Overview): readonly HealthFinding[] {
   if (alone === null) return [];
-  return [{ tone: 'warn', text: `This node has no peer to replicate to: ${alone}.`, advice: 'alone' }];
+  return [{ tone: 'warn', text: `${id} has no peer to replicate to: ${naming(id, alone)}.`, advice: 'alone' }];
 }
 
-function writes({ pending, refused }: Recent): readonly HealthFinding[] {
+function failedWrites({ node_id: id }: Overview, { pending, refused }: Recent): readonly HealthFinding[] {
   const ifAny = (number: number, finding: HealthFinding) =>
-    number > 0 ? [{ ...finding, time: `${count(number)} recently on this node.` }] : [];
-  const rejected = 'Some writes were rejected because the node is full or overloaded: ';
+    number > 0 ? [{ ...finding, time: `${count(number)} recently on ${id}.` }] : [];
+  const rejected = 'Some writes were rejected because the node was full or overloaded: ';
   return [
     ...ifAny(refused, { tone: 'bad', text: rejected, advice: 'full' }),
     ...ifAny(pending, { tone: 'warn', text: 'Some writes did not reach a quorum in time: ', advice: 'slow' }),
   ];
 }
 
-function storage({ storage: { bytes, max_bytes: max }, nodes }: Overview): readonly HealthFinding[] {
+function storage({ node_id: id, storage: { bytes, max_bytes: max }, nodes }: Overview): readonly HealthFinding[] {
   if (nodesWith('full', nodes).some(({ self }) => self))
-    return [{ tone: 'warn', text: "This node's storage is full.", advice: 'full' }];
+    return [{ tone: 'warn', text: `${id}'s storage is full.`, advice: 'full' }];
   if (max === null || bytes < max * NEARLY_FULL) return [];
   const time = `: ${Math.floor((100 * bytes) / max)} %.`;
-  return [{ tone: 'warn', text: "This node's storage is nearly full", time, advice: 'full' }];
+  return [{ tone: 'warn', text: `${id}'s storage is nearly full`, time, advice: 'full' }];
 }
 
 function idsOf(nodes: readonly OverviewNode[]): string {

@@ -1,5 +1,5 @@
 import type { NodeEvent } from '../api/events/node-event.js';
-import { html, setText } from './dom.js';
+import { html, setText, visible } from './dom.js';
 import { timeOfDay } from './format.js';
 import { ShortNames } from './names.js';
 
@@ -8,6 +8,8 @@ const MAX_SHOWN = 60;
 /** The node's event log, newest first. */
 export class Happenings {
   readonly #list: HTMLElement;
+  /** The full text of each entry. */
+  readonly #texts = new WeakMap<Element, string>();
   #names = new ShortNames([]);
 
   constructor(list: HTMLElement) {
@@ -20,7 +22,8 @@ export class Happenings {
     time.title = at.toLocaleString();
     time.setAttribute('datetime', event.at);
     const text = html('span', '', this.#names.inText(textOf(event)));
-    text.title = textOf(event);
+    text.title = visible(textOf(event));
+    this.#texts.set(text, textOf(event));
     this.#list.prepend(html('li', event.kind, time, text));
     while (this.#list.childElementCount > MAX_SHOWN) this.#list.lastElementChild?.remove();
   }
@@ -28,7 +31,7 @@ export class Happenings {
   /** Also rewrites earlier events, because the short names change with the cluster. */
   useNames(names: ShortNames): void {
     this.#names = names;
-    for (const text of this.#list.querySelectorAll('span')) setText(text, names.inText(text.title));
+    for (const text of this.#list.querySelectorAll('span')) setText(text, names.inText(this.#texts.get(text) ?? ''));
   }
 }
 

@@ -2,7 +2,7 @@ import type { Overview } from '../api/status/overview-json.js';
 import { commandLine } from '../basics/notice.js';
 import { urlOf } from './call.js';
 import { clusterOf, type DisplayedCluster } from './cluster.js';
-import { byId, html, Keyed, set, setText, setTexts } from './dom.js';
+import { byId, html, Keyed, set, setText, setTexts, visible } from './dom.js';
 import { Rates, UsagePanel } from './figures.js';
 import { findingsOf, type HealthFinding, type Topic } from './findings.js';
 import { duration, factsText, timeOfDay } from './format.js';
@@ -84,7 +84,8 @@ function say(all: readonly HealthFinding[]): void {
   const spoken = all.map(({ text }) => text).join(' ');
   setText(byId('spoken'), spoken);
   const [first] = all;
-  document.title = `${first === undefined ? '' : `${SIGNS[first.tone]} ${first.text} `}${latest?.overview.node_id ?? ''} · repram`;
+  const title = `${first === undefined ? '' : `${SIGNS[first.tone]} ${first.text} `}${latest?.overview.node_id ?? ''} · repram`;
+  document.title = visible(title);
 }
 
 function draw(overview: Overview): void {
@@ -98,6 +99,7 @@ function draw(overview: Overview): void {
   figures.show(overview, rates);
   const { role, network, cluster: name, cluster_id: clusterId, enclave, version } = overview;
   setText(byId('self'), overview.node_id);
+  for (const own of document.querySelectorAll('.own-id')) setText(own, overview.node_id);
   const kind = role === 'transient' ? 'attached node' : 'member';
   const place = [kind, `enclave ${enclave}`, name === null ? `${network} network` : `cluster ${name}`];
   if (clusterId !== null) place.push(`cluster id ${clusterId}`);

@@ -1,6 +1,6 @@
 import type { Overview } from '../api/status/overview-json.js';
 import { conditionOf, type DisplayedCluster, groupsOf, isNotable, transientCondition } from './cluster.js';
-import { Keyed, set, setText, setTexts, svg } from './dom.js';
+import { Keyed, set, setText, setTexts, svg, visible } from './dom.js';
 import { shortened, stateText, transientText } from './format.js';
 import {
   type Arc,
@@ -141,14 +141,16 @@ export class Picture {
     );
     this.#links.show(transients, idOf, drawLink);
     const namedTransients = namedTransientsIn(layout);
-    const labelOf = labelsFor([...substrates, ...transients].map(({ item }) => names.of(item.id)));
+    // An escape takes room, so it must be there before a label is shortened.
+    const nameOf = (id: string) => visible(names.of(id));
+    const labelOf = labelsFor([...substrates, ...transients].map(({ item }) => nameOf(item.id)));
     this.#transients.show(transients, idOf, (group, spot) => {
-      const label = labelOf(names.of(spot.item.id), Math.max(6, roomOf(spot, layout)));
+      const label = labelOf(nameOf(spot.item.id), Math.max(6, roomOf(spot, layout)));
       drawTransient(group, spot, layout, { label, isNamed: namedTransients.has(spot.item.id) });
     });
     const { ids, length } = namedIn(layout);
     this.#substrates.show(substrates, idOf, (group, spot) => {
-      const label = labelOf(names.of(spot.item.id), length);
+      const label = labelOf(nameOf(spot.item.id), length);
       drawSubstrate(group, spot, layout, { label, isNamed: ids.has(spot.item.id) });
     });
   }
@@ -156,7 +158,7 @@ export class Picture {
   /** Highlights the mark of the node whose table row is hovered. */
   point(id: string | undefined): void {
     for (const mark of this.#svg.querySelectorAll('.mark')) {
-      mark.classList.toggle('pointed', id !== undefined && mark.getAttribute('data-id') === id);
+      mark.classList.toggle('pointed', id !== undefined && mark.getAttribute('data-id') === visible(id));
     }
   }
 
@@ -183,7 +185,7 @@ function middleTexts({ enclaves, nodes, voters }: Overview): readonly string[] {
     return [`${voters.live}/${voters.total}`, 'voters up', `a majority is ${voters.needed}`];
   }
   const answer = replicas === 1 ? 'replica up' : 'replicas up';
-  const caption = enclaves.length > 1 ? `up in ${shortened(name, 12)}` : answer;
+  const caption = enclaves.length > 1 ? `up in ${shortened(visible(name), 12)}` : answer;
   return [`${live}/${replicas}`, caption, `a write needs ${quorum}`];
 }
 
@@ -227,7 +229,7 @@ function drawArc(group: SVGGElement, { name, from, to }: Arc, layout: RingLayout
   const [long, sweep] = [to - from > Math.PI ? 1 : 0, isBelow ? 0 : 1];
   const r = radius.toFixed(1);
   set(path, { d: `M${point(layout, start, radius)}A${r} ${r} 0 ${long} ${sweep} ${point(layout, end, radius)}` });
-  setText(text, shortened(name, Math.max(3, Math.floor(((to - from) * radius) / CHARACTER))));
+  setText(text, shortened(visible(name), Math.max(3, Math.floor(((to - from) * radius) / CHARACTER))));
 }
 
 function drawLink(path: SVGPathElement, { x, y, parent, item }: TransientSpot): void {

@@ -31,6 +31,8 @@ const HINTS: Cells = {
 };
 
 interface NodeRow {
+  /** A dead member and an attached node may have the same id. */
+  readonly key: string;
   readonly id: string;
   readonly className: string;
   readonly cells: Cells;
@@ -84,7 +86,7 @@ export class NodeTable {
     setText(this.#showAll, `Show all ${count(all.length)} nodes`);
     this.#rows.show(
       all,
-      ({ id }) => id,
+      ({ key }) => key,
       (element, row) => drawRow(element, row, names),
     );
   }
@@ -100,13 +102,14 @@ function rowOf(node: OverviewNode, areVotersKnown: boolean): NodeRow {
     root: node.root ? 'yes' : 'no',
     ...(isLive(node) && figuresOf(node)),
   };
-  return { id, node, cells, className: `${conditionOf(node)}${self ? ' self' : ''}` };
+  return { key: `member ${id}`, id, node, cells, className: `${conditionOf(node)}${self ? ' self' : ''}` };
 }
 
 function rowOfTransient(transient: Transient): NodeRow {
   const { id, node, isSelf } = transient;
   const cells = { state: transientText(transient), ...(node && figuresOf(node)) };
-  return { id, node, cells, className: `transient ${transientCondition(transient)}${isSelf ? ' self' : ''}` };
+  const className = `transient ${transientCondition(transient)}${isSelf ? ' self' : ''}`;
+  return { key: `attached ${id}`, id, node, cells, className };
 }
 
 function figuresOf({ storage, round_trip_ms: roundTripMs, lag_ms: lagMs, keys, reach }: OverviewNode): Cells {
@@ -126,16 +129,15 @@ function newHeading(column: Column): HTMLElement {
   return heading;
 }
 
-function newRow(id: string): HTMLElement {
+function newRow(): HTMLElement {
   const head = html('th', 'id', html('span'), html('b'), html('span'));
   head.setAttribute('scope', 'row');
-  const row = html('tr', '', head, ...COLUMNS.map((column) => html('td', column)));
-  row.dataset['id'] = id;
-  return row;
+  return html('tr', '', head, ...COLUMNS.map((column) => html('td', column)));
 }
 
 function drawRow(row: HTMLElement, { id, className, cells, node }: NodeRow, names: ShortNames): void {
   if (row.className !== className) row.className = className;
+  row.dataset['id'] = id;
   setTexts(row.querySelectorAll('th > *'), names.partsOf(id));
   const texts = COLUMNS.map((column) => (column === 'state' ? names.inText(cells.state ?? '') : (cells[column] ?? '')));
   setTexts(row.querySelectorAll('td'), texts);

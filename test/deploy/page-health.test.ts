@@ -1,4 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { spawnSync } from 'node:child_process';
+import { describe, expect, it, vi } from 'vitest';
+import { CLI, untilComplete } from '../../scripts/lib/node-process.js';
+import type { Overview } from '../../src/api/status/overview-json.js';
 import { chromium, startNode, startThree, useBrowser, WITHIN } from './support/tab.js';
 
 describe.skipIf(chromium === undefined)('the page while a member is dead', () => {
@@ -47,5 +50,94 @@ describe.skipIf(chromium === undefined)('the page while a member is dead', () =>
     const remove = async () => (await first.request('/v1/cluster/nodes/n3?force=true', { method: 'DELETE' })).status;
     await expect.poll(remove, WITHIN).toBeLessThan(300);
     await tab.lists('#nodes .dead', []);
+  });
+});
+
+describe.skipIf(chromium === undefined)("the page's headline and table", () => {
+  const open = useBrowser();
+  const HEADLINE = '#findings li:first-child';
+
+  it('says "Healthy" only once a restarted member is ready', async () => {
+    const [first, , third] = await startThree();
+    const tab = await open(first.url);
+    await tab.shows(HEADLINE, 'Healthy');
+    await third.kill();
+    await tab.shows(HEADLINE, 'n3 is down');
+    await third.start();
+    // Polls much faster than the page, so that it can't miss a state that the page might show.
+    const states: string[] = [];
+    const isBack = async () => {
+      const { assessment, nodes } = await first.json<Overview>('/v1/overview');
+      if (states.at(-1) !== assessment.state) states.push(assessment.state);
+      if (assessment.state === 'healthy') expect(await third.isReady()).toBe(true);
+      return assessment.state === 'healthy' && nodes.every(({ version }) => version !== undefined);
+    };
+    await vi.waitUntil(isBack, { ...WITHIN, interval: 10 });
+    expect(states.slice(states.indexOf('healthy'))).toEqual(['healthy']);
+    await tab.shows(HEADLINE, 'Healthy: all 3 nodes are up.');
+  });
+
+  it('says "Healthy" as soon as a full node has room again', async () => {
+    const first = await startNode('n1', { REPRAM_MAX_STORAGE_MB: '1' });
+    await untilComplete([first, await startNode('n2', { REPRAM_PEERS: first.endpoint })]);
+    const tab = await open(first.url);
+    await tab.shows(HEADLINE, 'Healthy');
+    const keys: string[] = [];
+    const writeNext = async () => {
+      keys.push(`/v1/data/k${keys.length}`);
+      return (await first.request(keys.at(-1) ?? '', { method: 'PUT', body: 'x'.repeat(50_000) })).status;
+    };
+    await expect.poll(writeNext, WITHIN).toBe(507);
+    await tab.shows(HEADLINE, 'n1 is out of storage');
+    await tab.shows('#findings .bad', 'Some writes were rejected');
+    await tab.shows('#findings', "n1's storage is full");
+    for (const key of keys) await first.request(key, { method: 'DELETE' });
+    await tab.shows(HEADLINE, 'Healthy: both nodes are up.');
+    await tab.lists('#findings .bad', []);
+    await tab.shows('#findings .warn', /Some writes were rejected.*1 recently on n1/);
+  });
+
+  it('names the calls that fail without a majority, and the node that its advice is for', async () => {
+    const [first, second, third] = await startThree();
+    const tab = await open(first.url);
+    await Promise.all([second.kill(), third.kill()]);
+    const failing = 'locks, counters, queues, deletes, conditional writes and quorum reads fail';
+    await tab.shows(HEADLINE, `n2 and n3 are down; writes return 202, and ${failing}`);
+    const { stdout } = spawnSync(process.execPath, [CLI, 'status', '--url', first.url], { encoding: 'utf8' });
+    expect(stdout).toContain(failing);
+    await tab.page.click('#findings a');
+    await tab.shows('#advice', 'n1 may be cut off');
+    expect(await tab.page.$eval('#say', ({ textContent }) => textContent)).not.toMatch(/this node/i);
+  });
+
+  it.each([
+    ['stopped', 'stop'],
+    ['crashed', 'kill'],
+  ] as const)('has a row for a member that has %s, and come back as an attached node', async (_, end) => {
+    const [first, , third] = await startThree();
+    const tab = await open(first.url);
+    await tab.shows(HEADLINE, 'Healthy');
+    await third[end]();
+    await third.start({ env: { REPRAM_INBOUND: 'false' } });
+    await tab.shows('#nodes .transient', /^n3\s+attached to n[12]/);
+    await tab.lists('#nodes .left', []);
+  });
+
+  it('escapes the characters that would reverse or hide a text', async () => {
+    const first = await startNode('a\u202eb', { REPRAM_ZONE: 'z\u2067' });
+    const second = await startNode('c\u202ed', { REPRAM_PEERS: first.endpoint });
+    await untilComplete([first, second]);
+    await first.request('/v1/queues/mail/add?id=t', { method: 'POST', body: 'one\u202e\u009b\ntwo' });
+    const tab = await open(`${first.url}/#/queues`);
+    await tab.press('#queue-rows', 'mail');
+    await tab.shows('#tasks pre', 'one\\u202e\\x9b\ntwo');
+    await tab.page.click('nav a[href="#/cluster"]');
+    await second.kill();
+    await tab.shows(HEADLINE, 'c\\u202ed is down');
+    await tab.shows('#events', 'c\\u202ed was marked dead');
+    await tab.lists('#self', ['a\\u202eb']);
+    // The rows keep the real id, but never show it.
+    const source = (await tab.page.content()).replace(/<script>.*<\/script>| data-id="[^"]*"/gs, '');
+    expect(source.match(/.{0,40}[\p{Bidi_Control}\u009b]/gu)).toBeNull();
   });
 });

@@ -32,7 +32,7 @@ describe.each([3, 5, 9])('with %i nodes, the advice restores health', (size) => 
     await site.kill(most);
     const { text, voters } = await site.status(asked);
     expect(text).toMatch(
-      /^no quorum: .*202, and locks and quorum reads fail; the clients' default reads and writes fail\. restart the missing.*granted twice$/,
+      /^no quorum: .*202, and locks, counters, queues, deletes, conditional writes and quorum reads fail; the clients' default reads and writes fail\. restart the missing.*granted twice$/,
     );
     expect(voters).toEqual({ total, live: needed - 1, needed, may_fail: 0 });
     expect(await site.calls(asked)).toEqual(NONE_WORK);
@@ -48,7 +48,9 @@ describe.each([3, 5, 9])('with %i nodes, the advice restores health', (size) => 
   test('if a low --replication keeps plain writes working', async () => {
     const { site, most, asked } = await cluster(size, { replication: 1 });
     await site.kill(most);
-    expect((await site.status(asked)).text).toMatch(/^degraded: .*still work, but locks and quorum reads fail/);
+    expect((await site.status(asked)).text).toMatch(
+      /^degraded: .*still work, but locks, counters, queues, deletes, conditional writes and quorum reads fail/,
+    );
     expect(await site.calls(asked)).toEqual({ ...NONE_WORK, write: 201 });
     await site.follow(asked);
     await site.expectHealthy();

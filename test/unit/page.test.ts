@@ -113,7 +113,7 @@ describe("the page's findings", () => {
 
   test('describe a single node', () => {
     expect(said(overview([node('a')]))).toEqual([
-      'This node is alone, so its writes are not replicated.',
+      'a is alone, so its writes are not replicated.',
       'Healthy: the only node is up.',
     ]);
   });
@@ -148,7 +148,17 @@ describe("the page's findings", () => {
       '1 of 3 replicas is up, and a write needs 2.',
       'b may be down: it missed 2 probes.',
       'laptop has lost the node that it was attached to.',
-      'Some writes did not reach a quorum in time: 4 recently on this node.',
+      'Some writes did not reach a quorum in time: 4 recently on a.',
+    ]);
+  });
+
+  test('keep the healthy headline above writes that failed earlier', () => {
+    const seen = overview([node('a'), node('b')]);
+    const findings = findingsOf(seen, clusterOf(seen), { pending: 4, refused: 7 });
+    expect(findings[0]).toMatchObject({ tone: 'good', text: 'Healthy: both nodes are up.' });
+    expect(findings.slice(-2)).toMatchObject([
+      { tone: 'warn', time: '7 recently on a.' },
+      { tone: 'warn', time: '4 recently on a.' },
     ]);
   });
 
@@ -178,10 +188,21 @@ describe("the page's findings", () => {
   test('describe a transient with and without a parent', () => {
     const transient = (parent: string | null, parts: Partial<Overview> = {}) =>
       overview([node('a'), node('b')], { role: 'transient', parent, enclaves: [], ...parts });
-    expect(said(transient('b'))).toContain('Healthy: writes to this node go through b.');
-    expect(said(transient(null))[0]).toMatch(/^No quorum: this node has no parent/);
+    expect(said(transient('b'))).toContain('Healthy: writes to a go through b.');
+    expect(said(transient(null))[0]).toMatch(/^No quorum: a has no parent/);
     expect(said(transient('b', { parent_cut_off: true }))[0]).toMatch(/parent, b, is cut off from the majority/);
   });
+});
+
+test.each<[Partial<OverviewNode>, string[]]>([
+  [{ state: 'left' }, ['a']],
+  [{ state: 'removed' }, ['a']],
+  [{ state: 'left', voter: true }, ['a', 'b']],
+  [{ state: 'dead' }, ['a', 'b']],
+])('lists a former member that is %j and has attached, and the members %j', (former, members) => {
+  const { substrates, transients } = clusterOf(overview([node('a', { children: ['b'] }), node('b', former)]));
+  expect(substrates.map(({ id }) => id)).toEqual(members);
+  expect(transients).toMatchObject([{ id: 'b', parent: 'a' }]);
 });
 
 test('lists this node first, and the rest in natural order', () => {

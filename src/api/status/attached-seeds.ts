@@ -10,9 +10,11 @@ export interface AttachedSeeds {
 }
 
 /** A member learns this from its seeds' answers, and an attached node from its parent's requests. */
-export function attachedSeedsOf({ seeds, transport, formation: { book }, tree }: DataPlane): AttachedSeeds | undefined {
+export function attachedSeedsOf(core: DataPlane): AttachedSeeds | undefined {
+  const { self, seeds, transport, tree } = core;
+  const { book } = core.formation;
   if (tree.role === 'transient') {
-    const detail = `this node is listed as a seed, but has attached instead of joining. ${fixFor('it')}`;
+    const detail = `${self.id} is listed as a seed, but has attached instead of joining. ${fixFor('it')}`;
     return book.isListed ? { detail, seeds: [] } : undefined;
   }
   // An answer is out of date if the seed has joined or stopped since.

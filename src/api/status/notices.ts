@@ -143,11 +143,11 @@ export const WARNINGS = {
     role: 'member',
     description: 'Present if the node has recently refused another node because of its address.',
     schema: ({ object, texts }) => object(texts('detail', 'address')),
-    value: ({ core: { refusedNode } }) => {
+    value: ({ core: { self, refusedNode } }) => {
       const { address } = refusedNode;
       if (address === undefined) return undefined;
       const advice = 'If that node is yours, the cluster may be split: set a cluster secret, --peers or --allow-from';
-      return { detail: `this node refused a node at the public address ${address}. ${advice}`, address };
+      return { detail: `${self.id} refused a node at the public address ${address}. ${advice}`, address };
     },
   }),
   other_cluster: field({

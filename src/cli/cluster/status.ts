@@ -6,6 +6,7 @@ import { durationText } from '../../basics/duration.js';
 import { commandLine, type Notice } from '../../basics/notice.js';
 import { reachText } from '../../basics/reach.js';
 import { listed } from '../../basics/text.js';
+import { callsText, VOTED_CALLS } from '../../operations/assessment.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { counted } from '../../runtime/text.js';
 import { DEFAULT_ENCLAVE } from '../../wire/fields.js';
@@ -53,7 +54,7 @@ function quorumText({ needed, live }: NonNullable<NodeStatus['quorum']>, voters:
 
 function votersText({ total, live, needed, may_fail: mayFail }: NonNullable<NodeStatus['voters']>): string {
   const margin = mayFail === 0 ? 'none may fail' : `${mayFail}${live < total ? ' more' : ''} may fail`;
-  return `${live} of ${total} up, ${needed} needed; ${live < needed ? 'locks fail' : margin}`;
+  return `${live} of ${total} up, ${needed} needed; ${live < needed ? `${callsText(VOTED_CALLS)} fail` : margin}`;
 }
 
 function rootsText({ total, up, self }: NonNullable<NodeStatus['roots']>): string {

@@ -28,7 +28,7 @@ function pair(first: Parameters<TreeNodes['start']>[0], second: typeof first): S
 export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, start: Start, command?: string])[] = [
   ['token_gaps', "n2 asks for the admin token, but n1 doesn't", pair({}, { adminToken: 't'.repeat(32) })],
   ['low_replication', 'n2 has --replication 1', pair({}, { replication: 1 })],
-  ['weak', 'this node has --write-timeout 0', pair({ writeTimeoutMs: 0 }, {})],
+  ['weak', 'n1 has --write-timeout 0', pair({ writeTimeoutMs: 0 }, {})],
   [
     'new_group',
     'the new group g waits for L2',
@@ -60,7 +60,7 @@ export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, st
   ],
   [
     'refused_node',
-    'refused a node at the public address 198.51.100.7',
+    'n1 refused a node at the public address 198.51.100.7',
     async (nodes) => {
       const n1 = await nodes.substrate('n1', [], { trustProxy: true });
       await ask(n1.port, 'POST', '/v1/bootstrap', { headers: ['X-Forwarded-For: ::ffff:198.51.100.7'] });

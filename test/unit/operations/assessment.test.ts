@@ -47,7 +47,7 @@ test('advises removing dead nodes only if this node is on the side of the majori
   expect(assess(cluster('alive', 'dead'), 3).advice).toContain('nodes rm --dead');
   // Two of five nodes still make a write quorum.
   for (const nodes of [cluster('dead', 'dead'), cluster('alive', 'dead', 'dead', 'dead')]) {
-    expect(assess(nodes, 3).advice).toContain('this node may be cut off');
+    expect(assess(nodes, 3).advice).toContain('n1 may be cut off');
   }
 });
 
@@ -74,11 +74,11 @@ test.each<[readonly MemberState[], string]>([
   [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; writes still work'],
   [
     ['alive', 'dead', 'dead', 'dead'],
-    "no quorum: n3, n4 and n5 are down; writes return 202, and locks and quorum reads fail; the clients' default reads and writes fail",
+    "no quorum: n3, n4 and n5 are down; writes return 202, and locks, counters, queues, deletes, conditional writes and quorum reads fail; the clients' default reads and writes fail",
   ],
   [
     ['left', 'left'],
-    "no quorum: n2 and n3 are stopped, but still on the voter list; writes return 202, and locks and quorum reads fail; the clients' default reads and writes fail",
+    "no quorum: n2 and n3 are stopped, but still on the voter list; writes return 202, and locks, counters, queues, deletes, conditional writes and quorum reads fail; the clients' default reads and writes fail",
   ],
 ])('assesses a voter whose fellow voters are %j as "%s"', (others, text) => {
   const voters = cluster(...others).map((node): NodeFacts => ({ ...node, isVoter: true }));
@@ -90,7 +90,7 @@ test.each([
   [['n2'], 'n2 is on the voter list, but unable to vote; writes still work'],
   [
     ['n1', 'n2'],
-    'n1 and n2 are on the voter list, but unable to vote; plain writes still work, but locks and quorum reads fail',
+    'n1 and n2 are on the voter list, but unable to vote; plain writes still work, but locks, counters, queues, deletes, conditional writes and quorum reads fail',
   ],
 ])('reports that %j cannot vote, also on an attached node', (unable, detail) => {
   const nodes = cluster('alive', 'alive').map((node): NodeFacts => {
@@ -109,6 +109,24 @@ test('is not healthy if upstream nodes leave too few replicas for a quorum read'
     advice: 'if you need quorum reads, replace the upstream nodes: n2',
     tips: [expect.objectContaining({ code: 'older_nodes' })],
   });
+});
+
+test.each([
+  ['has no parent', { parent: undefined, isCutOff: false }],
+  ['has a parent that is cut off', { parent: 'n2', isCutOff: true }],
+])('names the failing calls of an attached node that %s', (_, attachment) => {
+  expect(assess(cluster(), 3, attachment).detail).toContain(
+    'locks, counters, queues, deletes, conditional writes and quorum reads fail',
+  );
+});
+
+test('names the node that a quoted advice is meant for', () => {
+  const waiting = 'To start a cluster here, run "repram-node begin" on this node';
+  expect(assess(cluster('alive', { answer: { waiting } }), 3).detail).toContain('run "repram-node begin" on n3)');
+  const [self] = cluster() as [NodeFacts];
+  expect(assess([{ ...self, answer: { waiting } }], 3).detail).toMatch(/run "repram-node begin" on n1$/);
+  const attachment = { parent: undefined, isCutOff: false, objection: 'a candidate parent has no room for this node' };
+  expect(assess([self], 3, attachment).advice).toBe('a candidate parent has no room for n1');
 });
 
 test.each([false, true])('the work grows with the nodes, not with nodes times enclaves (public: %s)', (isRoot) => {

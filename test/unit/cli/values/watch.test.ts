@@ -75,7 +75,7 @@ describe('status', () => {
     [7, 3, '3 may fail'],
     [5, 1, '1 more may fail'],
     [4, 0, 'none may fail'],
-    [3, 0, 'locks fail'],
+    [3, 0, 'locks, counters, queues, deletes and conditional writes fail'],
   ])('says how many voters may fail if %i are up', async (live, mayFail, text) => {
     const world = { answer: () => jsonAnswer({ ...status, voters: { total: 7, live, needed: 4, may_fail: mayFail } }) };
     expect((await run({ ...world, tty: true }, 'status')).stdout).toContain(`${live} of 7 up, 4 needed; ${text}\n`);
