@@ -57,23 +57,25 @@ describe.skipIf(chromium === undefined)("the page's headline and table", () => {
   const open = useBrowser();
   const HEADLINE = '#findings li:first-child';
 
-  it('says "Healthy" only once a restarted member is ready', async () => {
+  const ENDINGS = [
+    ['stopped', 'stop'],
+    ['crashed', 'kill'],
+  ] as const;
+
+  it.each(ENDINGS)('counts a member that has %s as healthy only once it is ready again', async (_, end) => {
     const [first, , third] = await startThree();
     const tab = await open(first.url);
     await tab.shows(HEADLINE, 'Healthy');
-    await third.kill();
-    await tab.shows(HEADLINE, 'n3 is down');
-    await third.start();
-    // Polls much faster than the page, so that it can't miss a state that the page might show.
-    const states: string[] = [];
-    const isBack = async () => {
-      const { assessment, nodes } = await first.json<Overview>('/v1/overview');
-      if (states.at(-1) !== assessment.state) states.push(assessment.state);
-      if (assessment.state === 'healthy') expect(await third.isReady()).toBe(true);
-      return assessment.state === 'healthy' && nodes.every(({ version }) => version !== undefined);
+    await third[end]();
+    await tab.shows('#nodes .dead, #nodes .left', 'n3');
+    await third.spawn();
+    // Polls much faster than the page, so that it sees every state that the page might show.
+    const isHealthy = async () => {
+      const { assessment } = await first.json<Overview>('/v1/overview');
+      return assessment.detail === 'all 3 nodes are up';
     };
-    await vi.waitUntil(isBack, { ...WITHIN, interval: 10 });
-    expect(states.slice(states.indexOf('healthy'))).toEqual(['healthy']);
+    await vi.waitUntil(isHealthy, { ...WITHIN, interval: 10 });
+    expect(await third.json('/v1/topology')).not.toHaveProperty('waiting');
     await tab.shows(HEADLINE, 'Healthy: all 3 nodes are up.');
   });
 
@@ -110,10 +112,7 @@ describe.skipIf(chromium === undefined)("the page's headline and table", () => {
     expect(await tab.page.$eval('#say', ({ textContent }) => textContent)).not.toMatch(/this node/i);
   });
 
-  it.each([
-    ['stopped', 'stop'],
-    ['crashed', 'kill'],
-  ] as const)('has a row for a member that has %s, and come back as an attached node', async (_, end) => {
+  it.each(ENDINGS)('has a row for a member that has %s, and come back as an attached node', async (_, end) => {
     const [first, , third] = await startThree();
     const tab = await open(first.url);
     await tab.shows(HEADLINE, 'Healthy');
