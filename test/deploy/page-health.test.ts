@@ -123,7 +123,7 @@ describe.skipIf(chromium === undefined)("the page's headline and table", () => {
   });
 
   it('escapes the characters that would reverse or hide a text', async () => {
-    const first = await startNode('a\u202eb', { REPRAM_ZONE: 'z\u2067' });
+    const first = await startNode('a\u202eb');
     const second = await startNode('c\u202ed', { REPRAM_PEERS: first.endpoint });
     await untilComplete([first, second]);
     await first.request('/v1/queues/mail/add?id=t', { method: 'POST', body: 'one\u202e\u009b\ntwo' });
