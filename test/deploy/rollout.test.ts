@@ -63,7 +63,7 @@ test('restarts the nodes one by one without losing a value', async () => {
 test("stops at the first node that can't rejoin because of a wrong option, and explains why", async () => {
   const { restarted, code, output } = await change({ REPRAM_CLUSTER_SECRET: 'nobody else has this one' }, '5s');
   expect([code, restarted.length]).toEqual([1, 1]);
-  expect(output).toContain('it has no cluster secret but this node has one');
+  expect(output).toContain('it has no cluster secret but node-1 has one');
   expect(await held(cluster.node(1))).toBe(VALUES);
 });
 
