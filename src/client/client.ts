@@ -2,6 +2,7 @@ import { checkPrefix, dataPath, flag, queueName, type RequestBody, tagOf, waitin
 import { takesAnyCopy } from './calls/any-copy.js';
 import { type Acquired, type Caller, Claimant, type ClaimContext } from './calls/claims.js';
 import { type ChangeCall, Changes, marksOf } from './calls/conditional.js';
+import { inheritedIn } from './calls/inherited-keys.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, type ListQuery, listing, listKeys } from './calls/keys.js';
 import { listLocks } from './calls/locks.js';
@@ -446,7 +447,8 @@ export class Client extends Reader implements Repram {
     checkPrefix('watch', prefix);
     this.#waits.checkCall('watch', options, ['existing', 'values', 'signal']);
     const scope = { prefix, existing: options.existing === true, values: options.values ? this.#values : undefined };
-    return watch(this.#nodes, this.#waits, { ...scope, onChange: this.#tellMirrors }, options.signal);
+    const inherited = inheritedIn(options);
+    return watch(this.#nodes, this.#waits, { ...scope, inherited, onChange: this.#tellMirrors }, options.signal);
   }
 
   /** Another client may have written values before it made the change that we waited for. */

@@ -119,6 +119,50 @@ class CutOff(unittest.TestCase):
         with served(stand_in(respond)) as offline:
             self.assertEqual(next(connect(offline, timeout=600).watch("", timeout=10)).key, "k")
 
+    def test_watch_reports_a_missed_delete_among_many_keys(self):
+        def node(count):
+            def respond(_, path):
+                if not path.startswith("/v1/keys"):
+                    return (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n') if "/watch" in path else (404, {}, "")
+                start = int(path.partition("cursor=")[2] or 0)
+                end = min(start + 1000, count)
+                facts = {"size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
+                keys = [{"key": f"k{i}", **facts} for i in range(start, end)]
+                return 200, {}, json.dumps({"keys": keys, "next_cursor": str(end) if end < count else ""})
+
+            return served(stand_in(respond))
+
+        async def first_change(urls):
+            async with connect_async(urls) as client, repram._io.closing(client.watch("", timeout=60)) as changes:
+                return await changes.__anext__()
+
+        with node(10_500) as first, node(10_499) as second:
+            changes = [next(connect([first, second]).watch("", timeout=60)), asyncio.run(first_change([first, second]))]
+        self.assertEqual([(change.kind, change.key) for change in changes], [("deleted", "k10499")] * 2)
+
+    def test_watch_without_a_first_listing_raises_at_a_gap_unless_it_has_listed_since(self):
+        facts = {"key": "gone", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
+        events = [{"kind": "hello"}, {"kind": "expired", "key": "other"}, {"kind": "gap"}]
+        stream = "".join(f"data: {json.dumps({'id': i, **event})}\n\n" for i, event in enumerate(events))
+
+        def second_change():
+            pages = [(503, {}, "Cannot list"), *((200, {}, json.dumps({"keys": keys})) for keys in ([facts], []))]
+
+            def respond(_, path):
+                if path.startswith("/v1/keys"):
+                    return pages.pop(0)
+                return (200, {}, stream) if path.startswith("/v1/watch") else (404, {}, "")
+
+            with served(stand_in(respond)) as url, closing(connect(url).watch("", timeout=60)) as changes:
+                next(changes)
+                change = next(changes)
+                return change.kind, change.key
+
+        with mock.patch("repram._watch._RELIST", 600):
+            self.assertRaisesRegex(repram.NotReachable, "may have missed deletes.*Cannot list", second_change)
+        with mock.patch("repram._watch._RELIST", 0):
+            self.assertEqual(second_change(), ("deleted", "gone"))
+
     def test_watch_gets_its_first_listing_from_another_node(self):
         listed = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
         pages, hello = [[listed]], (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')

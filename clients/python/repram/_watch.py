@@ -43,9 +43,10 @@ _MAX_SILENCE = 45
 # Maximum event size in bytes.
 _MAX_EVENT = 16 * 1024 * 1024
 
-# Maximum number of existing keys that a watch without `existing` lists at the start. Changes have to wait for this
-# listing.
-_MAX_FIRST_KEYS = 10_000
+# If the first listing fails, an event repeats it at most this often, in seconds. Changes have to wait for the listing.
+_RELIST = 10
+
+_UNLISTED = "the watch was interrupted and may have missed deletes, because it could not list the existing keys"
 
 # Timeout in seconds for the quorum read that confirms a deletion.
 _CONFIRM = 5
@@ -116,6 +117,9 @@ class _Watch:
         self._was_listening = False
         # Why the last connection failed, unless another one has worked since.
         self._failure: Optional[ClientError] = None
+        # Set while `_known` lacks keys that predate the watch. A comparison would miss their deletes, and raises this.
+        self._unlisted: Optional[ClientError] = None
+        self._relist_at = inf
         # Each node's latest error since a connection last worked.
         self._errors: Dict[str, ClientError] = {}
         self._was_denied = False
@@ -176,6 +180,8 @@ class _Watch:
 
     async def _note_failure(self, url: str, error: ClientError, ready: Mapping[str, float]) -> None:
         """Raises if no other attempt can help."""
+        if error is self._unlisted:
+            raise error
         nodes = self._nodes
         nodes.members.doubt()
         nodes.members.explain(error)
@@ -220,10 +226,15 @@ class _Watch:
                     continue
                 if kind == "hello":
                     self._lead = _time_of(event) - asked
-                if not self._has_answer and not is_behind:
+                has_gap = kind == "gap" or (kind == "hello" and is_behind)
+                if has_gap and self._unlisted is not None:
+                    raise self._unlisted
+                # A resumed stream sends its gap after the `hello`, and a listing from after the gap would hide deletes.
+                may_relist = kind != "hello" and now() >= self._relist_at
+                if (not self._has_answer and not is_behind) or may_relist:
                     await self._note_existing(url)
                 self._has_answer, self._failure = True, None
-                if kind == "gap" or (kind == "hello" and is_behind):
+                if has_gap:
                     async for missed in self._catch_up(url):
                         yield missed
                 elif kind == "written":
@@ -266,13 +277,15 @@ class _Watch:
             async for item in items:
                 # Upstream nodes list only names.
                 if isinstance(item, str):
-                    return
-                self._known[item["key"]] = (None, now() + item["remaining_ttl"])
-                if len(self._known) >= _MAX_FIRST_KEYS:
-                    return
-        except ClientError:
+                    raise NotReachable("only an upstream node has answered")
+                self._known.setdefault(item["key"], (None, now() + item["remaining_ttl"]))
+            self._unlisted = None
+            self._relist_at = inf
+        except ClientError as error:
             # The stream works without the listing.
             self._limits.check()
+            self._unlisted = NotReachable(f"{_UNLISTED}: {error}")
+            self._relist_at = now() + _RELIST
 
     async def _events(self, url: str, last: Optional[int]) -> AsyncGenerator[Any, None]:
         """Yields the events from one connection until the node closes it."""

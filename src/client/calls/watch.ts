@@ -3,10 +3,11 @@ import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { sessionRefusal } from '../connection/session-calls.js';
 import { eventsOfPoll, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
-import { Busy, ClientError, isDenial, isPassing, Refused, stillBusy, unreachable } from '../errors.js';
+import { Busy, ClientError, isDenial, isPassing, NotReachable, Refused, stillBusy, unreachable } from '../errors.js';
 import { onAbort, type Stopwatch, stopwatch } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { EventAges } from './event-ages.js';
+import type { Inherited } from './inherited-keys.js';
 import { aged, askInfo, infoOf, listKeys } from './keys.js';
 import type { Values } from './values.js';
 import { WatchNodes } from './watch-nodes.js';
@@ -17,18 +18,18 @@ const ROUNDING_MS = 2000;
 /** Number of known keys to check for rewrites each time an upstream node is polled. */
 const LOOKS_A_ROUND = 20;
 
-/**
- * Maximum number of existing keys that a watch without `existing` lists at the start. Changes have to wait for this
- * listing.
- */
-const MAX_FIRST_KEYS = 10_000;
+/** If the first listing fails, an event repeats it at most this often. Changes have to wait for the listing. */
+const RELIST_MS = 10_000;
 
 /** Timeout for the quorum read that confirms a deletion. */
 const CONFIRM_MS = 5000;
 
+const UNLISTED = 'the watch was interrupted and may have missed deletes, because it could not list the existing keys';
+
 interface Scope {
   readonly prefix: string;
   readonly existing: boolean;
+  readonly inherited: Inherited;
   /** Set if the caller wants the values. */
   readonly values: Values | undefined;
   /** Called just before the caller gets a change. */
@@ -110,8 +111,10 @@ class Watch {
   #hasAnswer = false;
   /** Why the last connection failed, unless another one has worked since. */
   #failure: unknown;
+  /** Set while `#known` lacks keys that predate the watch. A comparison would miss their deletes, so it throws `error`. */
+  #unlisted: { readonly error: Error; readonly retryMs: number } | undefined;
 
-  constructor(nodes: Nodes, { prefix, existing, values }: Scope, signal: AbortSignal) {
+  constructor(nodes: Nodes, { prefix, existing, inherited, values }: Scope, signal: AbortSignal) {
     this.#values = values;
     this.#nodes = nodes;
     this.#order = new WatchNodes(nodes);
@@ -119,6 +122,7 @@ class Watch {
     this.#signal = signal;
     this.#sinceMs = existing ? Number.NEGATIVE_INFINITY : 0;
     this.#isBehind = existing;
+    for (const { key, version, leftMs } of inherited) this.#known.set(key, { version, endMs: leftMs });
   }
 
   /**
@@ -158,7 +162,7 @@ class Watch {
 
   /** Delays the next attempt on a node that failed. Throws the error if the watch can't continue. */
   async #backOff(url: string, error: unknown): Promise<void> {
-    if (!isPassing(error) && !isDenial(error)) throw error;
+    if (error === this.#unlisted?.error || (!isPassing(error) && !isDenial(error))) throw error;
     if (!this.#signal.aborted) this.#failure = error;
     await this.#order.failed(url, error, this.#signal);
     const denial = this.#order.denial(this.#last?.url);
@@ -205,10 +209,14 @@ class Watch {
 
   /** @param isBehind whether the connection doesn't replay what we missed before it */
   async *#report(url: string, event: WatchEvent, isBehind: boolean): AsyncGenerator<Change, undefined, undefined> {
-    if (!this.#hasAnswer && !isBehind) await this.#noteExisting(url);
+    const hasGap = event.kind === 'gap' || (event.kind === 'hello' && isBehind);
+    if (hasGap && this.#unlisted !== undefined) throw this.#unlisted.error;
+    // A resumed connection sends its gap after the `hello`, and a listing from after the gap would hide the deletes.
+    const mayRelist = event.kind !== 'hello' && this.#nowMs() >= (this.#unlisted?.retryMs ?? Number.POSITIVE_INFINITY);
+    if ((!this.#hasAnswer && !isBehind) || mayRelist) await this.#noteExisting(url);
     this.#hasAnswer = true;
     this.#failure = undefined;
-    if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url, true);
+    if (hasGap) yield* this.#catchUp(url, true);
     const current = event.kind === 'written' && (await this.#current(url, event));
     if (current) yield* this.#written(url, current, infoOf(current));
     if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
@@ -239,13 +247,15 @@ class Watch {
     const query = { prefix: this.#prefix, signal: this.#signal, urls, isOptional: true };
     try {
       for await (const item of listKeys(this.#nodes, query, true)) {
-        if (typeof item === 'string') return;
-        this.#known.set(item.key, { endMs: this.#nowMs() + item.remaining_ttl * 1000 });
-        if (this.#known.size >= MAX_FIRST_KEYS) return;
+        if (typeof item === 'string') throw new NotReachable('only an upstream node has answered');
+        if (!this.#known.has(item.key)) this.#known.set(item.key, { endMs: this.#nowMs() + item.remaining_ttl * 1000 });
       }
-    } catch (error) {
+      this.#unlisted = undefined;
+    } catch (cause) {
+      if (!(cause instanceof ClientError)) throw cause;
       // The stream works without the listing.
-      if (!(error instanceof ClientError)) throw error;
+      const error = new NotReachable(`${UNLISTED}: ${cause.message}`, { cause });
+      this.#unlisted = { error, retryMs: this.#nowMs() + RELIST_MS };
     }
   }
 

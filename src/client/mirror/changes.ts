@@ -1,4 +1,4 @@
-import { fromAnyCopy } from '../calls/any-copy.js';
+import { inheriting } from '../calls/inherited-keys.js';
 import { isPassing } from '../errors.js';
 import { onAbort, pause } from '../time.js';
 import type { Change, Entry, Repram, WatchOptions } from '../types.js';
@@ -12,7 +12,7 @@ const RETRY_MS = 1000;
 export interface Watched {
   readonly copy: Copy;
   readonly follower: Follower;
-  readonly client: Pick<Repram, 'keys' | 'watch'>;
+  readonly client: Pick<Repram, 'watch'>;
   entryOf(held: Held, signal: AbortSignal): Promise<Entry | undefined>;
 }
 
@@ -137,14 +137,9 @@ export class CopyChanges {
     return undefined;
   }
 
-  async *#fromCluster(): AsyncGenerator<Change, void, undefined> {
-    const [{ client }, signal] = [this.#mirror, this.#signal];
-    const present = new Set(await client.keys(this.#prefix, fromAnyCopy({ signal })));
-    for (const key of this.#known.keys()) if (!present.has(key)) yield this.#gone(key) as Change;
-    for await (const change of client.watch(this.#prefix, { ...this.#options, existing: true, signal })) {
-      const isKnown = change.kind === 'written' && this.#known.get(change.key)?.info.version === change.version;
-      this.#known.delete(change.key);
-      if (!isKnown) yield change;
-    }
+  #fromCluster(): AsyncIterable<Change> {
+    const keys = [...this.#known].map(([key, held]) => ({ key, version: held.info.version, leftMs: leftMs(held) }));
+    this.#known.clear();
+    return this.#mirror.client.watch(this.#prefix, inheriting({ ...this.#options, signal: this.#signal }, keys));
   }
 }

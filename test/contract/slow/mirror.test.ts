@@ -395,7 +395,23 @@ test("a mirror's watch uses the cluster for what the copy lacks", async () => {
   await other.delete('lack/large');
   const seen: string[] = [];
   for await (const { kind, key } of changes) if (seen.push(`${kind} ${key}`) > keys.length) break;
-  expect(seen).toEqual(['deleted lack/large', ...keys.map((key) => `written ${key}`)]);
+  expect(seen).toEqual([...keys.map((key) => `written ${key}`), 'deleted lack/large']);
+});
+
+test("a mirror's watch reports a delete that happens while it changes over to the cluster", async () => {
+  await other.put('over/gone', '');
+  const mirror = await mirrorOf(clientOf(), 'over/', { maxBytes: 2000 });
+  const changes = mirror.watch('over/', { existing: true });
+  await changes.next();
+  await Promise.all([...'abcdef'].map((name) => other.put(`over/${name}`, '')));
+  await eventually(() => mirror.isCurrent).toBe(false);
+  const admit = vi.spyOn(Nodes.prototype, 'admit').mockImplementationOnce(async () => {
+    await other.delete('over/gone');
+  });
+  onTestFinished(() => admit.mockRestore());
+  let { value: change } = await changes.next();
+  while (change?.kind === 'written') change = (await changes.next()).value;
+  expect(change).toEqual({ kind: 'deleted', key: 'over/gone' });
 });
 
 test('a mirror lists again after a gap', async () => {

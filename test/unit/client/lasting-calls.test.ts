@@ -294,20 +294,47 @@ test('watch does not take a key that an upstream node lacks for deleted', async 
   expect(seen).toEqual(['expired k']);
 });
 
-test('watch lists a limited number of existing keys, and still reports a write that the listing includes', async () => {
+test('watch reports a write that its first listing includes, and a missed delete among 12,000 keys', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
-  const done = collect(connect('a').watch('', abort), seen);
-  let pages = 0;
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
   answerWith((call) => {
-    if (call.path.startsWith('/v1/watch')) return stream(call, [hello(1), written(2, '1/0', '"1"')], 'stays');
-    pages++;
-    const keys = Array.from({ length: 1000 }, (_, i) => value(`${pages}/${i}`, '"1"'));
-    return Response.json({ keys, next_cursor: `${pages}` });
+    const isFirst = call.host === 'a:8080';
+    if (isFirst && call.ms > 0) return unreached();
+    if (call.path.startsWith('/v1/data')) return notFound();
+    if (call.path.startsWith('/v1/watch'))
+      return isFirst ? stream(call, [hello(1), written(2, '1/0', '"1"')], 'breaks') : stream(call, [hello(1)], 'stays');
+    const page = Number(/cursor=(\d+)/.exec(call.path)?.[1] ?? 0) + 1;
+    const keys = Array.from({ length: 1000 }, (_, i) => value(`${page}/${i}`, '"1"', 50));
+    if (page < 12) return Response.json({ keys, next_cursor: `${page}` });
+    return Response.json({ keys: isFirst ? keys : keys.slice(0, -1) });
   });
-  await vi.advanceTimersByTimeAsync(1000);
+  await vi.advanceTimersByTimeAsync(10_000);
   abort.abort();
   await done;
-  expect([seen, pages]).toEqual([['written 1/0'], 10]);
+  expect(seen).toEqual(['written 1/0', 'deleted 12/999']);
+});
+
+test.each([
+  ['throws at a gap', 3000, [expect.stringMatching(/^NotReachable.*may have missed deletes.*Cannot list/)]],
+  ['lists again later, and then reports a missed delete', 12_000, ['deleted gone']],
+])('if its first listing fails, watch %s', async (_, gapMs, end) => {
+  const seen: string[] = [];
+  const abort = new AbortController();
+  const done = collect(connect('a').watch('', abort), seen).catch((error) => seen.push(String(error)));
+  let listings = 0;
+  answerWith((call) => {
+    if (call.path.startsWith('/v1/data')) return notFound();
+    if (call.path.startsWith('/v1/keys')) {
+      if (call.ms === 0) return new Response('Cannot list', { status: 503 });
+      return Response.json({ keys: [value('k', '"1"'), ...(listings++ === 0 ? [value('gone', '"2"', 50)] : [])] });
+    }
+    if (call.ms > gapMs) return stream(call, [hello(3), { id: 9, kind: 'gap' }], 'stays');
+    return stream(call, [hello(1), written(2, 'k', '"1"')], 'breaks');
+  });
+  await vi.advanceTimersByTimeAsync(20_000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['written k', ...end]);
 });
 
 test('watch stays with a node that is cut off while the better node refuses it', async () => {
