@@ -14,6 +14,9 @@ interface Overrun<Signal> {
   readonly doubt?: string;
 }
 
+/** The pause between checks. It adds to how late a wait can end. */
+const RECHECK_MS = 250;
+
 const NO_MAJORITY = 'the wait is over, and no majority of the voters is answering';
 
 /** A shared abort reason. It stops a check that is still running when its call ends. */
@@ -31,8 +34,8 @@ export function whileMajority<T, Signal extends AbortSignal | undefined>(
   if (waitMs === 0 || !Number.isFinite(waitMs)) return call(signal);
   return within(Number.POSITIVE_INFINITY, signal, (limited, abort) => {
     const check = async (): Promise<void> => {
-      if (await nodes.lacksMajority({ ...probe, signal: limited })) abort(gaveUp(doubt));
-      if (!limited.aborted) cancel = later(ROUND_MS, check);
+      if (await nodes.majorityCheck.lacksMajority(probe, limited)) abort(gaveUp(doubt));
+      if (!limited.aborted) cancel = later(RECHECK_MS, check);
     };
     let cancel = later(waitMs + ROUND_MS, check);
     return call(limited).finally(() => {

@@ -3,7 +3,15 @@ import type { Contact, NodeOutage } from './contact.js';
 import { explained, interrupted, marked, NO_MAJORITY_MS, needsCluster, runWatched, withWarning } from './outages.js';
 import { OwnCopy } from './own-copy.js';
 import type { ToolAnswer } from './tool.js';
-import { isPlainRead, isPlainStore, runTool, type ToolCall, waitMsOf, withWaitUntil } from './tool-call.js';
+import {
+  isImpatient,
+  isPlainRead,
+  isPlainStore,
+  runTool,
+  type ToolCall,
+  waitMsOf,
+  withWaitUntil,
+} from './tool-call.js';
 
 /** How often a call that is held back looks at the node's contact. */
 const LOOK_MS = 20;
@@ -55,7 +63,7 @@ function runOnce(contact: Contact, call: ToolCall, mayBeLocal: boolean): Promise
   const isLocal = mayBeLocal && (isPlainStore(call) || isOffline(contact.outage));
   const patienceMs = {
     offline: isLocal || isPlainRead(call) ? LOCAL_MS : 0,
-    'no-majority': call.tool.isReadOnly ? NO_MAJORITY_MS : Number.POSITIVE_INFINITY,
+    'no-majority': isImpatient(call) ? NO_MAJORITY_MS : Number.POSITIVE_INFINITY,
   };
   // The patience starts anew with each kind of outage.
   let last = { kind: contact.outage?.kind, sinceMs: 0 };

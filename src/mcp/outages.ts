@@ -9,7 +9,7 @@ import { isPlainRead, type Runner, type ToolCall, waitMsOf } from './tool-call.j
 
 const LOOK_MS = 250;
 
-/** Without a majority, a read fails this long after its wait. The client alone would retry for 30 s. */
+/** Without a majority, a read or a waiting call fails this long after its wait. The client alone would retry for 30 s. */
 export const NO_MAJORITY_MS = 3000;
 
 /**

@@ -32,6 +32,11 @@ export function waitMsOf({ args }: ToolCall): number {
   return Number(args['timeout_seconds'] ?? 0) * 1000;
 }
 
+/** Whether the call fails soon without a majority. Any other change gets the client's retries, to learn its outcome. */
+export function isImpatient(call: ToolCall): boolean {
+  return call.tool.isReadOnly || waitMsOf(call) > 0;
+}
+
 /** Shortens the wait of a call that starts again. */
 export function withWaitUntil(call: ToolCall, endMs: number): ToolCall {
   if (waitMsOf(call) === 0) return call;

@@ -146,6 +146,32 @@ class Outages(unittest.TestCase):
         self.assertEqual(["no majority" in str(error) for error in errors], [True] * 200)
         self.assertLess(len(probes), 20)
 
+    def test_waits_give_up_while_a_node_that_is_cut_off_holds_every_call(self):
+        mark, over = {"X-REPRAM-Cut-Off": "true"}, threading.Event()
+
+        def respond(*_):
+            over.wait()
+            return 503, mark, ""
+
+        async def claim_in_a_task(url):
+            async with connect_async(url, timeout=600) as client, client.try_claim("k", wait=0.01):
+                pass
+
+        calls = [
+            lambda url: connect(url, timeout=600).wait("k", 0.01),
+            lambda url: connect(url, timeout=600).queue("q").wait("k", timeout=0.01),
+            lambda url: connect(url, timeout=600).queue("q").take(wait=0.01),
+            lambda url: connect(url, timeout=600).claim("k", wait=0.01),
+            lambda url: asyncio.run(claim_in_a_task(url)),
+        ]
+        with served(stand_in(respond, lambda: (200, mark, "{}"))) as url, ThreadPoolExecutor(len(calls)) as threads:
+            try:
+                errors = [call.exception(60) for call in [threads.submit(call, url) for call in calls]]
+            finally:
+                over.set()
+        self.assertEqual([type(error) for error in errors], [repram.NotReachable] * 2 + [repram.OutcomeUnknown] * 3)
+        self.assertEqual(["no majority" in str(error) for error in errors], [True] * 5)
+
     def test_a_claim_that_overruns_its_wait_gives_up_only_without_a_majority(self):
         mark, written = {"X-REPRAM-Cut-Off": "true"}, {"X-Fencing-Number": 1, "X-Original-TTL": 600, "ETag": '"1"'}
 

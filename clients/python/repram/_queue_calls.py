@@ -150,8 +150,8 @@ class QueueCalls:
         return Call("GET", path, self.calls.open, feature="queues")
 
     def probe(self) -> Call:
-        """See `while_majority`. A node holds this read while its coordinator is frozen, so a new read is quicker."""
-        return Call("GET", f"/v1/queues/{self.name}/task?id=0", self.calls.open.before(now() + 1))
+        """See `while_majority`."""
+        return Call("GET", f"/v1/queues/{self.name}/task?id=0", self.calls.open)
 
     async def get(self, id: str) -> Any:
         return json.loads((await self.calls.nodes.ask(self._status_call(id))).body)["task"]

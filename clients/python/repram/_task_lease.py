@@ -158,7 +158,10 @@ class TaskLease(Lease):
         self._is_ending = True
         self.abandon()
         io = self._calls.open.io
-        if isinstance(cause, Exception) or not isinstance(io, Asyncio):
+        if isinstance(cause, ClientError) and not self._is_for_work and self._calls.nodes.cut_off_node():
+            # The release would probably wait for a majority in vain, and the caller's wait may be over.
+            in_thread(self._release_or_retry, daemon=False, or_here=True)
+        elif isinstance(cause, Exception) or not isinstance(io, Asyncio):
             is_settled = await self._release(Limits(self._overdue, io=io))
             if not (is_settled or self._is_for_work) and isinstance(cause, (NotReachable, OutcomeUnknown)):
                 in_background(self._release_after_outage)
@@ -265,6 +268,10 @@ class TaskLease(Lease):
             except ClientError as error:
                 return not (may_pass_soon(error) or isinstance(error, Ended))
         return True
+
+    def _release_or_retry(self) -> None:
+        if not run_blocking(self._release(Limits())):
+            in_background(self._release_after_outage)
 
     def _release_after_outage(self) -> None:
         end = now() + self._calls.nodes.timeout + (self._asked or _DEFAULT_LEASE)

@@ -2,7 +2,7 @@ import type { Client } from '../../client/client.js';
 import type { Outage } from '../../mcp/contact.js';
 import { explained, interrupted, marked, NO_MAJORITY_MS, needsCluster, runWatched } from '../../mcp/outages.js';
 import type { ToolAnswer } from '../../mcp/tool.js';
-import { isPlainRead, runTool, type ToolCall, waitMsOf } from '../../mcp/tool-call.js';
+import { isImpatient, isPlainRead, runTool, type ToolCall, waitMsOf } from '../../mcp/tool-call.js';
 import { Followed, outageOf } from './followed.js';
 import { Reach } from './reach.js';
 
@@ -45,8 +45,8 @@ export class ClientRunner {
   }
 
   /**
-   * Ends the call once a mirror has lost contact and no node responds, and ends a read that finds no majority. Otherwise
-   * the client's own retries apply. A call on the `copy` needs the cluster only for values that didn't fit.
+   * Ends the call once a mirror has lost contact and no node responds, and ends a read or a wait that finds no majority.
+   * Otherwise the client's own retries apply. A call on the `copy` needs the cluster only for values that didn't fit.
    */
   #runWatched(call: ToolCall, copy?: Followed): Promise<ToolAnswer> {
     const [notes, reach] = [this.#notes, this.#reach];
@@ -54,9 +54,9 @@ export class ClientRunner {
       const usesMirrors = this.followed.mirrors.length > 0 && (copy === undefined || overdueMs > 0);
       const outage = usesMirrors ? await this.#whyUnreachable() : undefined;
       if (outage !== undefined) throw interrupted(call, outage, 'not_reachable');
-      if (!call.tool.isReadOnly || overdueMs < NO_MAJORITY_MS) return;
+      if (!isImpatient(call) || overdueMs < NO_MAJORITY_MS) return;
       await reach.check();
-      if (reach.cutOff !== undefined && reach.unreachable === undefined) throw needsCluster(reach.cutOff);
+      if (reach.cutOff !== undefined && reach.unreachable === undefined) throw interrupted(call, reach.cutOff);
     };
     return runWatched(call, (watched) => runTool(watched, { notes, copy }), look);
   }

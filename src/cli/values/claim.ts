@@ -1,5 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { durationText } from '../../basics/duration.js';
+import { orNothing, unlessAborted } from '../../client/time.js';
 import type { Claim, Repram } from '../../client/types.js';
 import { HAS_SIGNALS } from '../../runtime/process-tree.js';
 import { quoted } from '../../runtime/text.js';
@@ -18,6 +19,12 @@ import {
   startCommand,
   superviseCommand,
 } from './leased-command.js';
+
+/** A failed claim tries to free its lock until this long after `--wait`, so that the command ends at most 5 s late. */
+const FREEING_MS = 4000;
+
+/** If the claim has failed even later, this is still enough for nodes that work. */
+const MIN_FREEING_MS = 500;
 
 export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
   /** In seconds. */
@@ -48,6 +55,7 @@ export async function runClaim(
     const freeing = Promise.resolve(claim?.release()).then(() => client.untilCleanedUp());
     await explainWait(io, `the lock ${quoted(name)}`, freeing);
   };
+  const startMs = performance.now();
   const answered = new AbortController();
   if (wait === undefined || wait > QUIET_MS) void announceWait(io, client, name, answered.signal);
   const value = flags.name === false ? undefined : ownName();
@@ -57,8 +65,7 @@ export async function runClaim(
     .finally(() => answered.abort())
     .catch(async (error: unknown) => {
       if (waiting.signal.aborted) return undefined;
-      // The call may have taken the lock. `close` waits only a few seconds for the client to free it, so --wait holds.
-      await client.close();
+      await closeAfterFailure(client, wait === undefined || wait === 0 ? undefined : startMs + wait);
       throw error;
     });
   if (waiting.signal.aborted) {
@@ -83,6 +90,17 @@ export async function runClaim(
   running = undefined;
   await free(claim);
   return exitCode;
+}
+
+/**
+ * The failed call may have taken the lock, and `close` tries to free it. A lock that stays behind ends with its TTL.
+ *
+ * @param endMs when `--wait` ends, on the monotonic clock
+ */
+async function closeAfterFailure(client: Repram, endMs: number | undefined): Promise<void> {
+  if (endMs === undefined) return client.close();
+  const leftMs = Math.max(MIN_FREEING_MS, endMs + FREEING_MS - performance.now());
+  await orNothing(leftMs, undefined, (signal) => unlessAborted(client.close(), signal));
 }
 
 /** On Windows the command gets the terminal's signals directly, so there is nothing to forward. */

@@ -13,11 +13,11 @@ import type { HttpParts } from './http-channel.js';
 import { Link } from './link.js';
 import { LEAVE_MS, type Reach } from './liveness.js';
 import { bestToPass, firstToPass, MajoritySearch } from './majority.js';
+import { MajorityCheck } from './majority-check.js';
 import { MemberChecks } from './member-checks.js';
 import { type Discovery, Members } from './members.js';
 import { isLocal, isUnconfirmed, type NodeRequest } from './node-request.js';
 import { OwnCluster } from './own-cluster.js';
-import { canShareWork } from './platform.js';
 import { RequestIds } from './request-ids.js';
 import type { SessionParts } from './sessions.js';
 import { UnconfirmedWrites } from './unconfirmed-writes.js';
@@ -50,6 +50,7 @@ export class Nodes {
   readonly deadlines: Deadlines;
   readonly ids: RequestIds = new RequestIds();
   readonly unconfirmed: UnconfirmedWrites = new UnconfirmedWrites();
+  readonly majorityCheck: MajorityCheck = new MajorityCheck(this);
   readonly cluster: OwnCluster;
   readonly cutOffWarning: CutOffWarning;
   /** One for each open mirror. Called before a call settles, without an answer if it has failed. */
@@ -61,7 +62,6 @@ export class Nodes {
   /** The given URLs, and the learned ones that were needed. Each new list of members drops those that are gone. */
   readonly #links = new Map<string, Link>();
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(this.linkTo(url)));
-  #majorityCheck: Promise<boolean> | undefined;
   #hasAnswered = false;
   #isClosed = false;
   /** Unset once it has been used. */
@@ -215,25 +215,6 @@ export class Nodes {
     const found = await this.#majority.find(others, signal, spares);
     // A shared search may have been started because of another node, or by another kind of call.
     return found !== undefined && isCandidate(found) ? found : undefined;
-  }
-
-  /**
-   * Whether no node reaches a majority. Concurrent callers share one check, so that they don't add load to a slow cluster.
-   *
-   * @param probe a read that needs a majority
-   */
-  lacksMajority(probe: NodeRequest): Promise<boolean> {
-    if (this.#majorityCheck === undefined || !canShareWork()) this.#majorityCheck = this.#checkMajority(probe);
-    return this.#majorityCheck;
-  }
-
-  async #checkMajority(probe: NodeRequest): Promise<boolean> {
-    // The answer has the mark only if no node is better. But a node that is merely stalling sets the mark too.
-    const health = await this.ask({ method: 'GET', path: HEALTH_PATH, signal: probe.signal }).catch(() => undefined);
-    const url = health?.isCutOff && this.#urls.find((one) => this.linkTo(one).liveness.isCutOff);
-    const result = url && (await this.ask({ ...probe, isOptional: true }, [url]).catch((error) => error));
-    this.#majorityCheck = undefined;
-    return hasCode(result, 'unavailable');
   }
 
   /** Reports that the node from `betterThan` failed, so that callers stay with their node for a while. */

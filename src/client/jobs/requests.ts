@@ -70,9 +70,9 @@ const ROUTES = {
   STATS: ['GET', ''],
 } as const;
 
-/** See `whileMajority`. A node holds this read while its coordinator is frozen, so it is quicker to ask again. */
+/** See `whileMajority`. */
 export function queueProbe(queue: string): NodeRequest {
-  return { ...queueRequest('TASK', queue, 'id=0', undefined), timeoutMs: 1000 };
+  return queueRequest('TASK', queue, 'id=0', undefined);
 }
 
 export function queueRequest(

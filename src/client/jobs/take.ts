@@ -6,7 +6,7 @@ import { jsonIn } from '../json-answers.js';
 import { whileMajority } from '../overrun.js';
 import { type Parameters, queryOf, randomId } from '../query.js';
 import { randomHex } from '../secrets.js';
-import { TimeUp, within } from '../time.js';
+import { TimeUp, unlessAborted, within } from '../time.js';
 import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { TaskContent } from '../types.js';
 import { AGAIN, Wait } from '../waiting.js';
@@ -82,6 +82,11 @@ function doubtAbout(queue: string): string {
   return `'take' on the queue '${queue}' may or may not have been applied`;
 }
 
+/** Whether `whileMajority` has ended the take. */
+function lacksMajority(signal: AbortSignal): boolean {
+  return signal.reason instanceof OutcomeUnknown;
+}
+
 export function takeTask(context: QueueContext, terms: TakeTerms): Promise<Taken | undefined> {
   const probe = queueProbe(terms.queue);
   const overrun = { ...terms, probe, doubt: doubtAbout(terms.queue) };
@@ -146,7 +151,8 @@ export class Take {
       return taken;
     } catch (error) {
       await this.#cleanUp();
-      throw this.#isInDoubt && !signal.aborted ? inDoubt(doubtAbout(queue), error) : error;
+      const isCancelled = signal.aborted && !lacksMajority(signal);
+      throw this.#isInDoubt && !isCancelled ? inDoubt(doubtAbout(queue), error) : error;
     } finally {
       if (hasSlot) polls.release(queue);
     }
@@ -156,15 +162,14 @@ export class Take {
   async #cleanUp(): Promise<void> {
     const { nodes, calls } = this.#context;
     const { signal, lease, isForWork } = this.#terms;
-    const lacksMajority = signal.reason instanceof OutcomeUnknown;
-    const mayHaveTask = lacksMajority || this.#isInDoubt || this.#late > 0 || this.#isInDone;
+    const mayHaveTask = lacksMajority(signal) || this.#isInDoubt || this.#late > 0 || this.#isInDone;
     if (!mayHaveTask && !signal.aborted) return;
     const leaseMs = 1000 * (secondsIn(lease) ?? DEFAULT_LEASE_S);
     const releasing = isForWork
       ? calls.cleanUp(signal.aborted ? leaseMs : 0, () => this.#releaseAfterStop())
       : calls.cleanUp(mayHaveTask ? nodes.timeoutMs + leaseMs : 0, () => this.release());
     // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
-    if (!lacksMajority) await releasing;
+    await unlessAborted(releasing, signal).catch(() => (lacksMajority(signal) ? undefined : releasing));
   }
 
   /** Only a stall is worth waiting out. An idle worker that stops together with its node must not wait for that node. */

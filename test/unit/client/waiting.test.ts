@@ -317,6 +317,33 @@ describe('while the peers of its node are frozen', () => {
       expect([await stateAfter(1900), await stateAfter(200)]).toEqual(['waiting', expect.stringContaining(error)]);
     });
 
+    test.each([[['a']], [['a', 'b', 'c']], [['c', 'b', 'a']]])(
+      'ends at most 4 s late if the node holds every read too, with the URLs %j',
+      async (urls) => {
+        skipClusterChoice();
+        answerWith((call) =>
+          call.host === 'a:8080' && isHealth(call) ? Response.json({}, { headers: MARK }) : hang(call),
+        );
+        expect(await follow(wait(connect(urls)))(5000)).toMatch(new RegExp(`^${error}.*no majority`));
+      },
+    );
+
+    test('goes on if the mark disappears while the read is held', async () => {
+      answerWith((call) => {
+        if (isHealth(call)) return Response.json({}, { headers: call.ms < 3200 ? MARK : {} });
+        return delayed(8000, () => ready(call));
+      });
+      expect(await follow(wait(connect('a')))(9000)).toBe('came');
+    });
+
+    test('goes on if a node that pauses needs 3 s for the read', async () => {
+      answerWith((call) => {
+        if (isHealth(call)) return delayed(700, () => Response.json({}, { headers: MARK }));
+        return delayed(call.ms < 1000 ? 8000 : 3000, () => ready(call));
+      });
+      expect(await follow(wait(connect('a')))(10_000)).toBe('came');
+    });
+
     test('goes on if the node can still read from a majority', async () => {
       holdFirst(ready);
       expect(await follow(wait(connect('a')))(11_000)).toBe('came');
@@ -340,6 +367,31 @@ describe('while the peers of its node are frozen', () => {
     answerWith(ready);
     await vi.advanceTimersByTimeAsync(60_000);
     expect(releases().slice(refused)).toHaveLength(1);
+  });
+
+  test('a take that has failed waits no longer for its release, and keeps its doubt', async () => {
+    let takes = 0;
+    answerWith((call) => {
+      if (isHealth(call)) return Response.json({}, { headers: MARK });
+      if (!call.path.includes('/take')) return hang(call);
+      if (takes++ === 0) return delayed(2500, noMajority);
+      return new Response('Nothing was changed: bad request', { status: 400 });
+    });
+    const state = await follow(connect('a').queue('q').take({ wait: 1 }))(4000);
+    expect(state).toMatch(/^OutcomeUnknown/);
+    expect(state).not.toContain('Nothing was changed');
+    expect(releases()).toHaveLength(1);
+  });
+
+  test('the shared check outlasts the wait that started it', async () => {
+    answerWith((call) => (isHealth(call) ? Response.json({}, { headers: MARK }) : hang(call)));
+    const client = connect('a');
+    const abort = new AbortController();
+    follow(client.wait('first', { for: 1, signal: abort.signal }));
+    const stateAfter = follow(client.wait('second', { for: 1 }));
+    await stateAfter(3000);
+    abort.abort();
+    expect(await stateAfter(600)).toContain('no majority');
   });
 
   test('waits share one check', async () => {
@@ -377,6 +429,12 @@ describe('a claim that overruns its wait', () => {
     ]);
     await stateAfter(60_000);
     expect(writes()).toHaveLength(1);
+  });
+
+  test('ends at most 4 s late if its node holds every read too, and the others are frozen', async () => {
+    skipClusterChoice();
+    markedNode(refuse, hang, hang);
+    expect(await follow(connect(['a', 'b', 'c']).claim('lock', { wait: 1 }))(4900)).toMatch(/^OutcomeUnknown/);
   });
 
   test('releases the lock before close() resolves, if its write succeeds after all', async () => {

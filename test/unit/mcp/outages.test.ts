@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { ClientRunner } from '../../../src/cli/mcp/client-runner.js';
 import { createClient } from '../../../src/client/create-client.js';
 import type { Contact } from '../../../src/mcp/contact.js';
+import { waiterOf } from '../../../src/mcp/lock-ids.js';
 import { runOnNode } from '../../../src/mcp/node-runner.js';
 import type { ToolCall } from '../../../src/mcp/tool-call.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
@@ -38,6 +39,12 @@ describe.each(
   ])('fails %s soon after its wait', async (name, args, waitMs) => {
     const resultAfter = start(name, args, Number.POSITIVE_INFINITY);
     expect([await resultAfter(waitMs + 2000), await resultAfter(1500)]).toEqual([undefined, 'unavailable']);
+  });
+
+  test('fails a lock soon after its wait, even if it first has to renew', async () => {
+    const args = { key: 'k', lock_id: waiterOf(undefined).id, timeout_seconds: 1 };
+    const resultAfter = start('repram_lock', args, Number.POSITIVE_INFINITY);
+    expect([await resultAfter(3000), await resultAfter(1500)]).toEqual([undefined, 'outcome_unknown']);
   });
 
   test('reads through a short outage', async () => {

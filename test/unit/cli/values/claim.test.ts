@@ -4,6 +4,7 @@ import { createServer, type Socket } from 'node:net';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { resolvable } from '../../../../src/basics/promises.js';
 import { OutcomeUnknown } from '../../../../src/client/errors.js';
 import type { Claim, ClaimOptions, Repram } from '../../../../src/client/types.js';
 import { listening } from '../../../support/listening.js';
@@ -65,6 +66,21 @@ describe('claim', () => {
       code: 1,
       stderr: expect.stringContaining('"k" is still locked by another client after 2 s'),
     });
+  });
+
+  test('after a failure, tries to free the lock only until 4 s after --wait', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const closing = resolvable();
+    const close = () => new Promise<void>(() => closing.resolve());
+    const client = { close, claim: () => Promise.reject(new OutcomeUnknown('no majority')) } as Partial<Repram>;
+    const ended = vi.fn();
+    const ran = run({ client }, 'claim', 'k', '--wait', '1s', 'true').finally(ended);
+    await closing.promise;
+    await vi.advanceTimersByTimeAsync(4900);
+    expect(ended).not.toHaveBeenCalled();
+    await vi.advanceTimersByTimeAsync(100);
+    expect(await ran).toMatchObject({ code: 5 });
   });
 
   test.each([
