@@ -3,7 +3,7 @@
 
 import type { Entry } from '../../basics/entry.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
-import { isLasting } from '../../basics/version.js';
+import { isDeletion, isLasting } from '../../basics/version.js';
 import type { RunningVoter } from '../../gossip/peers/latency.js';
 import type { Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
@@ -19,7 +19,7 @@ const PERIOD_MS = 2000;
 const ROUTINE_MS = 20_000;
 /** The purge time must pass an expired version before the store forgets it. This leaves half of the time for that. */
 const MAX_TURNOVER = 0.25;
-/** A deleted head stays for this long, so that no late segment of its queue comes back. */
+/** Only for 0.10.0: a client may repeat an `add` for this long, and must then find the marker of its finished task. */
 const TASKS_AGE_MS = 60_000;
 /** Limits on the entries that one search looks at, in all and without yielding. */
 const MAX_LOOKS = 1024 * 1024;
@@ -139,7 +139,7 @@ export class Purger {
     const isDue = ({ key, version, createdMs }: Entry): boolean =>
       clock.sinceMs(version.ms) >= minAgeMs &&
       (isReservedKey(key)
-        ? clock.nowMs() - createdMs >= TASKS_AGE_MS
+        ? isDeletion(version) || clock.nowMs() - createdMs >= TASKS_AGE_MS
         : withValues && !isLasting(version) && !own.isFenced(key));
     const entries: Entry[] = [];
     let bytes = 0;
