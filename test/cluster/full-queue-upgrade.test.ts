@@ -11,7 +11,8 @@ let cluster: ProcessCluster;
 let client: Repram | undefined;
 
 beforeEach(() => {
-  cluster = new ProcessCluster({ REPRAM_MAX_STORAGE_MB: String(CAP_MB) });
+  // A deletion is purged after two write timeouts.
+  cluster = new ProcessCluster({ REPRAM_MAX_STORAGE_MB: String(CAP_MB), REPRAM_WRITE_TIMEOUT: '5' });
 });
 afterEach(async () => {
   await client?.close();
@@ -53,7 +54,7 @@ test('the conversion of a queue does not fill a node that was 60 % full', async 
   for (const node of cluster.nodes) expect(node.log).not.toMatch(/storage is (nearly )?full/);
 });
 
-test('workers drain a full queue right after its conversion, before any purge', async ({ skip }) => {
+test('workers drain a full queue after its conversion, which stays within the cap', async ({ skip }) => {
   const { queue, count } = await fill(skip, 0.945);
   for (const index of [0, 1]) await upgrade(index);
   await untilConverted(count);

@@ -16,15 +16,16 @@ export function usageOf({
   const { values, tasks, finishedTasks, deletions } = store.bytesByKind;
   const { held } = store;
   const { besideBytes, finishedBytes, tasks: total, longest } = copies.usage;
+  // The room that logs have set aside counts only as far as it exists.
+  const all = Math.min(tasks + besideBytes, held.bytes - values - finishedTasks - deletions);
   // A log only estimates the size of its entries.
-  const all = tasks + besideBytes;
   const finished = total === 0 && finishedBytes > 0 ? all : Math.min(finishedBytes, all);
   const bytes = {
     values,
     tasks: all - finished,
     finished_tasks: finishedTasks + finished,
     deletions,
-    votes: held.bytes - values - tasks - besideBytes - finishedTasks - deletions,
+    votes: held.bytes - values - all - finishedTasks - deletions,
   };
   const place = longest ? `, ${longest.tasks === total ? 'all' : longest.tasks} in queue ${longest.name}` : '';
   const sizes: readonly (readonly [size: number, what: string])[] = [
