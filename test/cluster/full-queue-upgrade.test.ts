@@ -11,7 +11,7 @@ let cluster: ProcessCluster;
 let client: Repram | undefined;
 
 beforeEach(() => {
-  // A deletion is purged after two write timeouts.
+  // This is the default. A deletion is purged only after two write timeouts.
   cluster = new ProcessCluster({ REPRAM_MAX_STORAGE_MB: String(CAP_MB), REPRAM_WRITE_TIMEOUT: '5' });
 });
 afterEach(async () => {

@@ -70,6 +70,8 @@ export class KeptTasks {
   /** Ends the leases from before the upgrade, and takes turns with the clients to run every task that can run. */
   async finish(clients: readonly [Repram, ...Repram[]]): Promise<void> {
     const queue = clients[0].queue(QUEUE, TERMS);
+    // Not before, because 0.10.0 may count an expired task again once it has been read.
+    this.#compare('the expired task', (await clients[0].queue(EXPIRED_QUEUE).get('remembered'))?.state, 'expired');
     const [running, postponed] = this.#running;
     this.#compare('done', await running?.done('late'), true);
     this.#compare('the late result', (await queue.get('running'))?.result?.text(), 'late');
@@ -129,7 +131,6 @@ export class KeptTasks {
     const { oldestAge = 0, ...counts } = await queue.stats();
     facts.set('the counts', counts);
     facts.set('the number of expired tasks', (await client.queue(EXPIRED_QUEUE).stats()).expired);
-    facts.set('the expired task', (await client.queue(EXPIRED_QUEUE).get('remembered'))?.state);
     deadlines.set('the time of the oldest add', performance.now() - 1000 * oldestAge);
     for await (const { name, waiting } of client.queues()) if (name === QUEUE) facts.set('the list of queues', waiting);
     return { facts, deadlines };
