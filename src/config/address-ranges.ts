@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import ipaddr from 'ipaddr.js';
 import { accept, quoted, refuse } from '../runtime/text.js';
-import { itemsOf, type ValueType } from './value-types.js';
+import { itemsOf, parseList, type ValueType } from './value-types.js';
 
 export type Ip = ipaddr.IPv4 | ipaddr.IPv6;
 export type IpRange = readonly [network: Ip, bits: number];
@@ -20,6 +20,14 @@ export const rangeList: ValueType<readonly string[]> = {
     const bad = items.find((item) => item !== EVERYONE && rangeOf(item) === undefined);
     return bad === undefined ? accept(items) : refuse(`${quoted(bad)} is not an IP address or range`);
   },
+  isList: true,
+};
+
+/** Has no `all`, because clients could then choose their own address. */
+export const proxyRangeList: ValueType<readonly string[]> = {
+  placeholder: 'range,…',
+  allowed: 'comma-separated IP addresses or ranges, such as 203.0.113.0/24 or 2001:db8::/32',
+  parse: (text) => parseList(text, Number.POSITIVE_INFINITY, 'an IP address or range', (item) => rangeOf(item) && item),
   isList: true,
 };
 

@@ -34,6 +34,7 @@ export function crossFieldProblems(
     ...ordered,
     ...missingKeyProblems(config, origins, faulty),
     ...joinTokenProblems(config, origins),
+    ...proxyProblems(config, origins, faulty),
     ...tlsProblems(config, origins),
     ...groupProblems(config, origins, faulty),
   ];
@@ -116,6 +117,11 @@ export function falseSafetyProblems(config: NodeConfig): readonly string[] {
 function joinTokenProblems({ joinToken, joinTokenFile }: NodeConfig, origins: Origins): readonly string[] {
   if (joinToken === undefined || joinTokenFile === undefined) return [];
   return [`${origins.joinToken.name} and ${origins.joinTokenFile.name} both set the join token; use only one`];
+}
+
+function proxyProblems(config: NodeConfig, origins: Origins, faulty: ReadonlySet<SettingName>): readonly string[] {
+  if (!config.proxyRanges?.length || config.trustProxy || faulty.has('trustProxy')) return [];
+  return [`${origins.proxyRanges.name} also requires --trust-proxy (REPRAM_TRUST_PROXY)`];
 }
 
 /** Finds TLS options that are set without both a certificate and a key. An `https://` seed needs only a CA. */

@@ -119,6 +119,8 @@ export interface NodeConfig {
   readonly rateLimit: number;
   /** Read the client address from a proxy's forwarding headers. */
   readonly trustProxy: boolean;
+  /** Addresses and ranges of the proxies in front of the nearest one. Requires `trustProxy`. */
+  readonly proxyRanges?: readonly string[] | undefined;
   /** Disable the status page at `/`. */
   readonly noPage?: boolean | undefined;
   /** Disable the MCP server at `/mcp`. */

@@ -27,6 +27,7 @@ interface FlagForms {
   alsoAcceptSecretFile: List;
   allowFrom: List;
   allowOrigin: List;
+  proxyRanges: List;
   adminTokenFile: string;
   healTokenFile: string;
   maxStorageMb: number | string;

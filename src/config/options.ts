@@ -3,7 +3,7 @@ import { PROFILE_NAMES, PROFILES } from '../gossip/membership/timing.js';
 import { accept, refuse } from '../runtime/text.js';
 import { DEFAULT_ENCLAVE } from '../wire/fields.js';
 import { START_ID } from '../wire/node-info.js';
-import { rangeList } from './address-ranges.js';
+import { proxyRangeList, rangeList } from './address-ranges.js';
 import { KEEP_ALIVE_HINT_S, KEEP_ALIVE_MS } from './keep-alive.js';
 import {
   FAIR_SHARE_MODES,
@@ -479,9 +479,14 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     trustProxy: {
       name: 'trust-proxy',
-      summary: 'Trust X-Forwarded-For or X-Real-IP; your proxy must set or strip X-Forwarded-For',
+      summary: 'Apply limits to the last entry of X-Forwarded-For, or X-Real-IP; your proxy must set X-Forwarded-For',
       type: yesNo,
       fallback: false,
+    },
+    proxyRanges: {
+      name: 'proxy-ranges',
+      summary: 'Further proxies, whose entries --trust-proxy skips at the end of X-Forwarded-For',
+      type: proxyRangeList,
     },
     tlsCertFile: {
       name: 'tls-cert-file',

@@ -9,7 +9,7 @@ export const originList: ValueType<readonly string[]> = {
 };
 
 /** `URL.origin` would be "null" for a browser extension. */
-function originOf(text: string): string | undefined {
+export function originOf(text: string): string | undefined {
   if (text === '*') return text;
   if (!/^[\w+.-]+:\/\/[^/\\?#@*]+\/?$/.test(text) || !URL.canParse(text)) return undefined;
   const { protocol, host } = new URL(text);

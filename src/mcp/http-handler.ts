@@ -91,6 +91,7 @@ export function createMcpHttp(
       const session = (req.headers[SESSION_ID] as string | undefined) || undefined;
       const caller = JSON.stringify([token, session ?? req.socket.remoteAddress]);
       if (method === 'initialize') res.setHeader(SESSION_ID, newSessionId(params?.clientInfo?.name));
+      res.appendHeader('Access-Control-Expose-Headers', SESSION_ID);
       if (method === 'notifications/cancelled') cancelCall(params?.requestId, caller);
       const abandoned = new AbortController();
       const abandon = (): void => abandoned.abort(new Error(ABANDONED));

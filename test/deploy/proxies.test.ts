@@ -330,6 +330,14 @@ for (const proxy of PROXIES) {
       expect([await claiming('192.0.2.1'), await claiming('192.0.2.2')]).toEqual([200, 429]);
     });
 
+    it.for(['x-forwarded-for', 'x-real-ip'])(
+      'passes on a public client that a load balancer names in %s',
+      async (name) => {
+        const from = async (address: string) => (await ask(port, '/v1/keys', 'GET', { [name]: address })).status;
+        expect([await from('198.51.100.7'), await from('10.1.2.3')]).toEqual([403, 200]);
+      },
+    );
+
     it('lets a node attach once that line is uncommented', async () => {
       const { port, stop } = await launch(proxy, [node, node, node], true);
       onTestFinished(stop);

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { UnreadAnswers } from '../../network/http/answers.js';
 import { onceClosed, onceHalfClosed } from '../../network/http/connections.js';
+import { type ProxyOptions, trustedProxiesOf } from '../../network/http/forwarding.js';
 import { BASE_HEADERS, corsHeaders, HEARTBEAT, replyText, STREAM_HEADERS } from '../../network/http/replies.js';
 import { clientAddress } from '../../network/http/request-admission.js';
 import { parameterIn } from '../../network/http/request-target.js';
@@ -16,8 +17,7 @@ export const RETRY_MS = 2000;
 
 const RETRY = ['Retry-After', '10'] as const;
 
-export interface StreamOptions {
-  readonly trustProxy: boolean;
+export interface StreamOptions extends ProxyOptions {
   /** The budget that unread events count against. */
   readonly unread: Pick<UnreadAnswers, 'write'>;
 }
@@ -76,7 +76,7 @@ export class EventStreams<Filter> {
 
   /** Opens a stream, or responds with 503 if too many are open. `opening` returns the stream's first bytes. */
   serve(req: IncomingMessage, res: ServerResponse, filter: Filter, opening: () => Buffer): void {
-    const address = clientAddress(req, this.#options.trustProxy);
+    const address = clientAddress(req, trustedProxiesOf(this.#options));
     const refusal = this.#refusalOf(address);
     if (refusal !== undefined) {
       this.#refused.inc();

@@ -6,7 +6,7 @@ import type { McpCaller, McpHttp } from '../../mcp/http-handler.js';
 import { shownToken } from '../../network/http/admin-access.js';
 import type { BodyReader } from '../../network/http/bodies.js';
 import { MAX_MESSAGE_BYTES, parseMessage, TOO_MANY_VALUES } from '../../network/http/mcp-message.js';
-import { BASE_HEADERS, pairsOf, reply, replyText } from '../../network/http/replies.js';
+import { BASE_HEADERS, corsHeaders, pairsOf, reply, replyText } from '../../network/http/replies.js';
 import type { Log } from '../../ports/ports.js';
 import type { CallCounts } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
@@ -59,7 +59,8 @@ export class McpRoutes {
     if (this.#stopping.signal.aborted)
       return replyText(res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
     this.#http ??= this.#load();
-    for (const [name, value] of pairsOf(BASE_HEADERS)) res.setHeader(name, value);
+    for (const [name, value] of pairsOf([...BASE_HEADERS, ...corsHeaders(req.headers.origin)]))
+      res.setHeader(name, value);
     await (await this.#http).answer(req, res, message, shownToken(req));
   }
 

@@ -59,7 +59,7 @@ interface ControlPorts {
 /** Builds the health, status, topology, metrics and OpenAPI routes. Unknown paths also end up here and get a 404. */
 export function controlRoutes(
   { clock, metrics, askNode, compareTokens }: ControlPorts,
-  config: Pick<NodeConfig, 'network' | 'rateLimit' | 'trustProxy'>,
+  config: Pick<NodeConfig, 'network' | 'rateLimit' | 'trustProxy' | 'proxyRanges'>,
   { id: nodeId, enclave }: Self,
   core: Core,
   description: Handler,

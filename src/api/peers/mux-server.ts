@@ -4,6 +4,7 @@ import { faultOf } from '../../basics/error.js';
 import { SIGNATURE_HEADER } from '../../network/envelope/authentication.js';
 import { MESSAGE_PATH, MUX_PATH, REPLICA_PATH } from '../../network/envelope/paths.js';
 import { FIRST_REPORT_MS } from '../../network/envelope/transfers.js';
+import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from '../../network/http/forwarding.js';
 import type { PeerReply } from '../../network/http/replies.js';
 import { clientAddress, type RequestAdmission } from '../../network/http/request-admission.js';
 import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS } from '../../network/transport/mux.js';
@@ -58,7 +59,7 @@ export class MuxServer extends WebSocketEndpoint {
   readonly #log: Log;
   readonly #handler: Pick<PeerHandler, 'answer'>;
   readonly #admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'state'>;
-  readonly #trustProxy: boolean;
+  readonly #proxies: TrustedProxies;
   readonly #counters;
   /**
    * When each WebSocket last received a post, in monotonic milliseconds, oldest first. Bounded by `MAX_MUXES` plus the
@@ -70,7 +71,7 @@ export class MuxServer extends WebSocketEndpoint {
     { log, metrics }: Pick<Ports, 'log' | 'metrics'>,
     handler: Pick<PeerHandler, 'answer'>,
     admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'state'>,
-    options: { readonly trustProxy: boolean },
+    options: ProxyOptions,
   ) {
     super(MUX_PATH, OPTIONS, admission, {
       accepted: metrics.counter('repram_muxes_accepted_total', 'Multiplexed peer WebSockets accepted.'),
@@ -79,7 +80,7 @@ export class MuxServer extends WebSocketEndpoint {
     this.#log = log;
     this.#handler = handler;
     this.#admission = admission;
-    this.#trustProxy = options.trustProxy;
+    this.#proxies = trustedProxiesOf(options);
     this.#counters = counters(metrics, {
       repram_mux_faults_total: 'Multiplexed peer WebSockets closed because of a protocol violation.',
     });
@@ -96,7 +97,7 @@ export class MuxServer extends WebSocketEndpoint {
   }
 
   protected opened({ ws, req, socket }: Opened): void {
-    const address = clientAddress(req, this.#trustProxy);
+    const address = clientAddress(req, this.#proxies);
     socket.setTimeout(IDLE_TIMEOUT_MS, () => ws.terminate());
     const unused = this.#open.size >= MAX_MUXES && this.#unused;
     if (unused) {

@@ -2,13 +2,11 @@
 // route serves only nearby addresses, and no other site's pages.
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { isIP } from 'node:net';
 import type { Reach } from '../../basics/reach.js';
 import { EVERYONE, type IpRange, ipOf, isInRange, rangeOf } from '../../config/address-ranges.js';
 import { checksPeers, hasClientTokens, hasRootListSource, isLoopback } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
-import { mayBeBrowser } from '../../network/http/admin-access.js';
-import { quoted } from '../../runtime/text.js';
+import { type ForeignPage, foreignPageOf, type PageSettings } from './page-rule.js';
 
 /** `health` includes the status page's HTML and preflights. `data` includes the status. */
 export type RouteKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';
@@ -23,7 +21,7 @@ export type RouteKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';
 type Audience = 'anyone' | 'credentials' | 'private' | 'machine' | 'process';
 
 /** What the configuration says about entry. */
-export interface EntrySettings {
+export interface EntrySettings extends PageSettings {
   readonly isProtected: Readonly<Record<Exclude<RouteKind, 'health'>, boolean>>;
   /** A public network with a root list. */
   readonly isOpenNetwork: boolean;
@@ -32,9 +30,6 @@ export interface EntrySettings {
   readonly isPortPrivate: boolean;
   readonly allowsEveryone: boolean;
   readonly ranges: readonly IpRange[];
-  readonly origins: readonly string[];
-  /** The host names under which a browser may use the node, besides IP addresses and `localhost`. */
-  readonly names: ReadonlySet<string>;
 }
 
 /** What changes while the node runs. Addresses are in the form of `Ip.toString`. */
@@ -49,9 +44,11 @@ export interface Surroundings {
 
 export interface Visit {
   readonly route: RouteKind;
-  /** The connection's address, and then the client's if a trusted proxy has named it. */
+  /** The connection's address, and then all addresses in the forwarding headers. Each must be allowed. */
   readonly addresses: readonly string[];
   readonly headers: IncomingHttpHeaders;
+  /** The status page's data, which gets no CORS headers. */
+  readonly isOverview?: boolean;
   /** Whose valid client token the request shows. */
   readonly token?: 'client' | 'process' | undefined;
 }
@@ -72,6 +69,11 @@ const PRIVATE_PORT =
 
 const UNDECIDED =
   'This node has no client tokens, and serves only its own machine until a seed has reached it. See /readyz, or set --inbound true';
+
+const ADMIN_ADVICE = 'Admin routes serve only localhost, unless the node has REPRAM_ADMIN_TOKEN';
+
+const PROXY_ADVICE =
+  'A forwarding header names it. A proxy with its own login must strip X-Forwarded-For, X-Real-IP and Forwarded';
 
 /** @param machineName this machine's host name */
 export function entrySettingsOf(config: NodeConfig, machineName = 'localhost'): EntrySettings {
@@ -133,10 +135,12 @@ function refusalInRole(visit: Visit, settings: EntrySettings, around: Surroundin
   if (audience === 'process') return { reason: 'address', text: PRIVATE_PORT };
   if (token === 'client' && route === 'metrics') return undefined;
   const stranger = visit.addresses.find((address) => !isAmong(audience, address, settings, around));
-  if (stranger !== undefined)
-    return { reason: 'address', stranger, text: addressText(stranger, route, audience, settings) };
-  const text = settings.isOpenNetwork ? undefined : whyForeign(visit.headers, settings);
-  return text === undefined ? undefined : { reason: 'page', text };
+  if (stranger !== undefined) {
+    const hint = stranger === visit.addresses[0] || route === 'admin' ? '' : `. ${PROXY_ADVICE}`;
+    return { reason: 'address', stranger, text: addressText(stranger, route, audience, settings) + hint };
+  }
+  const page = settings.isOpenNetwork ? undefined : foreignPageOf(visit.headers, settings);
+  return page && { reason: 'page', text: pageText(page, visit, audience, settings) };
 }
 
 function isAmong(audience: Audience, address: string, { ranges }: EntrySettings, around: Surroundings): boolean {
@@ -152,40 +156,31 @@ function isAmong(audience: Audience, address: string, { ranges }: EntrySettings,
 /** The option comes early, because a joining node logs only the first 100 characters. */
 function addressText(address: string, route: RouteKind, audience: Audience, { isProtected }: EntrySettings): string {
   const fault = `Address not allowed: ${ipOf(address) ?? 'unknown'}`;
-  if (route === 'admin') return `${fault}. Admin routes serve only localhost, unless the node has REPRAM_ADMIN_TOKEN`;
+  if (route === 'admin') return `${fault}. ${ADMIN_ADVICE}`;
   if (route === 'metrics' && isProtected.data)
     return `${fault} is not in --allow-from. Send a client token, or allow that address`;
   const why =
     audience === 'machine'
       ? 'This attached node has no client tokens, so it serves only its own machine'
       : 'Without a cluster secret and client tokens, a node serves only private addresses';
-  const remedy = audience === 'machine' ? 'REPRAM_CLIENT_TOKEN' : 'REPRAM_CLUSTER_SECRET and REPRAM_CLIENT_TOKEN';
-  return `${fault} is not in --allow-from. ${why}. Set ${remedy} on the node, or allow that address`;
+  return `${fault} is not in --allow-from. ${why}. Set ${credentialsFor(audience)} on the node, or allow that address`;
 }
 
-/** Returns the refusal's text if the request comes from a page that the operator hasn't let in. */
-function whyForeign(headers: IncomingHttpHeaders, { origins, names }: EntrySettings): string | undefined {
-  if (!mayBeBrowser((name) => headers[name]) || origins.includes('*')) return undefined;
-  const { host = '', origin, referer = '', 'sec-fetch-site': site = 'none' } = headers;
-  // No page can cause such a request. Electron apps send it.
-  if (origin === undefined && headers['sec-fetch-site'] === 'none') return undefined;
-  // A page can point its own host name at this address (DNS rebinding), and then has the same origin.
-  const name = URL.parse(`http://${host}`)?.hostname ?? '';
-  const isKnownName = isLocalName(name) || isIP(name.replace(/^\[|\]$/g, '')) > 0 || names.has(name);
-  const page = URL.parse(origin ?? referer);
-  // A page that is let in may use any name.
-  if (page && (origins.includes(`${page.protocol}//${page.host}`) || isLocalName(page.hostname))) return undefined;
-  if (!isKnownName) return pageText(`Host name not allowed: this node doesn't know the name ${quoted(name)}`);
-  const isOwnPage =
-    origin === undefined ? site === 'none' || site === 'same-origin' : page?.host === host.toLowerCase();
-  return isOwnPage ? undefined : pageText(`Site not allowed: the page is at ${quoted(origin ?? 'another site')}`);
+/** Advises only what would let this page use this route. */
+function pageText(page: ForeignPage, visit: Visit, audience: Audience, settings: EntrySettings): string {
+  const { fault, isOtherSite, canBeNamed } = page;
+  if (visit.route === 'peers') return `${fault}. This route is only for nodes`;
+  if (isOtherSite && (visit.route === 'admin' || visit.isOverview))
+    return `${fault}. Other sites' pages can't read this route`;
+  if (visit.route === 'admin') return `${fault}. ${ADMIN_ADVICE}`;
+  const advice = canBeNamed
+    ? 'Such a page needs a client token, or --allow-origin with its origin on the node'
+    : 'It has no origin that the node could allow, so it needs a client token';
+  const setUp = settings.isProtected.data ? '' : `. To use tokens, set ${credentialsFor(audience)} on the node`;
+  return `${fault}. ${advice}${setUp}`;
 }
 
-function pageText(fault: string): string {
-  return `${fault}. Such a page needs a client token, or --allow-origin with its origin on the node`;
-}
-
-/** Names under `localhost` are loopback too (RFC 6761 section 6.3). */
-function isLocalName(name: string): boolean {
-  return /(^|\.)localhost$|^127(\.\d+){3}$|^\[::1\]$/.test(name);
+/** A member refuses to start with client tokens alone, because anyone could still join it. */
+function credentialsFor(audience: Audience): string {
+  return audience === 'machine' ? 'REPRAM_CLIENT_TOKEN' : 'REPRAM_CLUSTER_SECRET and REPRAM_CLIENT_TOKEN';
 }

@@ -17,13 +17,14 @@ import {
 } from '../../network/envelope/paths.js';
 import { shownToken } from '../../network/http/admin-access.js';
 import type { ClientTokens } from '../../network/http/client-tokens.js';
+import { namedAddresses } from '../../network/http/forwarding.js';
 import type { UpgradeHandler } from '../../network/http/http-server.js';
 import { codeHeader, type RawHeaders, rawResponse, replyText } from '../../network/http/replies.js';
-import { forwardedAddress, type PeerCertificates } from '../../network/http/request-admission.js';
+import type { PeerCertificates } from '../../network/http/request-admission.js';
 import { parseTarget } from '../../network/http/request-target.js';
 import { countersBy, type Ports } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
-import { METRICS_PATH, PAGE_PATH, PROBES } from '../calls/paths.js';
+import { METRICS_PATH, OVERVIEW_PATH, PAGE_PATH, PROBES } from '../calls/paths.js';
 import type { DataPlane } from '../parts/core.js';
 import { OUTSIDER_HEADER } from '../peers/peer-handler.js';
 import {
@@ -113,6 +114,11 @@ export class PortGuard {
     return this.#admits(plainVisit([socket.remoteAddress ?? '']), socket);
   }
 
+  /** For a preflight: whether its page may use the data routes. The request itself is checked in full. */
+  admitsPage({ headers }: IncomingMessage): boolean {
+    return this.#refusalOf({ route: 'data', addresses: [], headers }) === undefined;
+  }
+
   /** Returns `undefined` at once if the request is let in without a new look at the addresses. */
   #check(req: IncomingMessage, path: string): Promise<EntryRefusal | undefined> | undefined {
     const visit = this.#visitOf(req, path);
@@ -154,20 +160,19 @@ export class PortGuard {
 
   #visitOf(req: IncomingMessage, path: string): Visit {
     const { headers, socket } = req;
-    const forwarded = forwardedAddress(req, this.#config.trustProxy);
-    const addresses = [socket.remoteAddress ?? '', ...(forwarded === undefined ? [] : [forwarded])];
+    const addresses = [socket.remoteAddress ?? '', ...namedAddresses(headers)];
     const route = ROUTES.get(path) ?? (path.startsWith(CLUSTER_PREFIX) ? 'admin' : 'data');
+    const visit: Visit = { route, addresses, headers, isOverview: path === OVERVIEW_PATH };
     const { clientTokens, peerCertificates } = this.#ports;
     // Hashing a token costs more than the rest of the check, and the route for values does it again.
     const isTokenOfUse = route === 'metrics' || path === TOPOLOGY_PATH || this.#settings.isPortPrivate;
     const token = isTokenOfUse ? shownToken(req) : undefined;
     const holder = token === undefined ? undefined : clientTokens.holderOf(token);
-    if (token === undefined || holder === undefined) return { route, addresses, headers };
-    if (holder.may !== 'ask')
-      return { route, addresses, headers, token: clientTokens.isOwn(token) ? 'process' : 'client' };
+    if (token === undefined || holder === undefined) return visit;
+    if (holder.may !== 'ask') return { ...visit, token: clientTokens.isOwn(token) ? 'process' : 'client' };
     // Nodes read each other's topology. Without a secret, anyone knows their token.
     const isNode = path === TOPOLOGY_PATH && peerCertificates?.refusalOf(socket) === undefined;
-    return { route: isNode ? 'peers' : route, addresses, headers };
+    return isNode ? { ...visit, route: 'peers' } : visit;
   }
 
   #refuse(visit: Visit): EntryRefusal {

@@ -195,7 +195,7 @@ export class Router {
     this.#values = new DataRoutes(parts);
     this.plain = new PlainRoutes({ ...parts, log, guard: this.guard, access, data: this.#values, unread });
 
-    const streaming = { trustProxy: config.trustProxy, unread };
+    const streaming = { trustProxy: config.trustProxy, proxyRanges: config.proxyRanges, unread };
     const stream = new EventRoutes(ports, self.id, core.cluster.members, events, streaming);
     this.#watch = new WatchRoutes(ports, self.id, core, streaming);
     const mcp = new McpRoutes({ ...ports, counts, access, bodies });
@@ -353,10 +353,11 @@ export class Router {
     if (this.admission.admitClient(req, res, allowanceOf(path))) this.#replyOptions(req, res, 200, target);
   }
 
-  /** Allows any origin to call the client routes, and none to call the admin routes or the MCP server. */
+  /** Any origin may call the client routes, none the admin routes, and only an allowed page the MCP server. */
   #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: RequestTarget | undefined): void {
     const { origin, 'access-control-request-headers': asked } = req.headers;
-    const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || (target && meantBy(req, target).path) === MCP_PATH;
+    const path = target === undefined ? '' : meantBy(req, target).path;
+    const isClosed = path.startsWith(CLUSTER_PREFIX) || (path === MCP_PATH && !this.guard.admitsPage(req));
     const headers = isClosed ? [] : preflightHeaders(origin, CORS_METHODS, asked);
     res.writeHead(status, [...BASE_HEADERS, ...withDefaultCode(status, headers), 'Content-Length', '0']);
     res.end();

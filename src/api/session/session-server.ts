@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
+import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from '../../network/http/forwarding.js';
 import { clientAddress, type RequestAdmission } from '../../network/http/request-admission.js';
 import { type Opened, WebSocketEndpoint } from '../../network/transport/websocket-endpoint.js';
 import { budgetsOf } from '../../ports/budgets.js';
@@ -46,7 +47,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   readonly #clock: EncodingClock;
   readonly #calls: SessionCalls;
   readonly #parts: CallParts;
-  readonly #trustProxy: boolean;
+  readonly #proxies: TrustedProxies;
   /** Maximum unread response bytes across all sessions. Above this, the session with the largest backlog is closed. */
   readonly #maxUnreadBytes: number;
   readonly #counters;
@@ -58,7 +59,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   constructor(
     { clock, log, metrics, budgets }: SessionPorts,
     parts: CallParts & { readonly admission: Pick<RequestAdmission, 'refusalOfSession'> },
-    options: { readonly trustProxy: boolean },
+    options: ProxyOptions,
   ) {
     const limit = { refusalOfUpgrade: (req: IncomingMessage) => parts.admission.refusalOfSession(req) };
     super(SESSION_PATH, OPTIONS, limit, {
@@ -69,7 +70,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
     this.#calls = new SessionCalls({ log, metrics }, parts);
     this.#parts = parts;
     this.#maxUnreadBytes = budgetsOf({ budgets }).sessions;
-    this.#trustProxy = options.trustProxy;
+    this.#proxies = trustedProxiesOf(options);
     this.#counters = counters(metrics, {
       repram_session_faults_total: 'Sessions closed because of a protocol violation by the client.',
       repram_sessions_displaced_total: 'Sessions closed to free the memory of unread responses.',
@@ -155,7 +156,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   }
 
   protected opened({ ws, req, socket }: Opened): void {
-    const session = new Session(new SocketLine(ws, socket), clientAddress(req, this.#trustProxy), this);
+    const session = new Session(new SocketLine(ws, socket), clientAddress(req, this.#proxies), this);
     socket.setTimeout(IDLE_TIMEOUT_MS, () => ws.terminate());
     socket.on('drain', () => session.read());
     this.#add(session);

@@ -6,6 +6,7 @@ import { type Counter, counters, type Ports } from '../../ports/ports.js';
 import { Turns } from '../../ports/timers.js';
 import { BodyWatch } from './bodies.js';
 import { onceClosed } from './connections.js';
+import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from './forwarding.js';
 import { clientAddress, networkOf } from './request-admission.js';
 
 /** If one address uses more than this share of the memory budget, its responses are aborted first. */
@@ -154,16 +155,16 @@ type AnswerAudience = 'clients' | 'peers';
 
 /** Aborts responses that clients don't read, and keeps the memory of unread responses within budget. */
 export class UnreadAnswers {
-  readonly #trustProxy: boolean;
+  readonly #proxies: TrustedProxies;
   readonly #counters;
   readonly #watch: BodyWatch;
   readonly #budgets: Readonly<Record<AnswerAudience, UnreadBudget>>;
 
-  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: { readonly trustProxy: boolean }) {
+  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: ProxyOptions) {
     const { metrics } = ports;
     const { unread } = budgetsOf(ports);
     this.#budgets = { clients: new UnreadBudget(unread), peers: new UnreadBudget(unread) };
-    this.#trustProxy = options.trustProxy;
+    this.#proxies = trustedProxiesOf(options);
     this.#watch = new BodyWatch(ports, MAX_UNREAD_MS);
     this.#counters = counters(metrics, {
       repram_answers_displaced_total: 'Longest-stalled responses aborted to free memory.',
@@ -237,7 +238,7 @@ export class UnreadAnswers {
   }
 
   #addressOf(res: ServerResponse): string {
-    return clientAddress(res.req, this.#trustProxy);
+    return clientAddress(res.req, this.#proxies);
   }
 }
 

@@ -4,6 +4,7 @@ import { MAX_REPLICA_BYTES } from '../../basics/limits.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import { type Clock, type Counter, counters, type Ports } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
+import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from './forwarding.js';
 import { clientAddress } from './request-admission.js';
 
 /**
@@ -322,7 +323,7 @@ export type BodyResult =
  */
 export class BodyReader {
   readonly #counters;
-  readonly #trustProxy: boolean;
+  readonly #proxies: TrustedProxies;
   readonly #watch: BodyWatch;
   /**
    * Callbacks for clients that wait for 100 Continue before sending their body. An entry lives as long as its request.
@@ -330,9 +331,9 @@ export class BodyReader {
   readonly #beforeReading = new WeakMap<IncomingMessage, () => void>();
   readonly #budgets: Readonly<Record<BodySource, BodyBudget>>;
 
-  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: { readonly trustProxy: boolean }) {
+  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: ProxyOptions) {
     const { metrics } = ports;
-    this.#trustProxy = options.trustProxy;
+    this.#proxies = trustedProxiesOf(options);
     this.#watch = new BodyWatch(ports);
     this.#budgets = { clients: new BodyBudget(ports), peers: new BodyBudget(ports) };
     this.#counters = counters(metrics, {
@@ -369,7 +370,7 @@ export class BodyReader {
       return Promise.resolve({ ok: false, reason: 'too-large' });
     }
     this.#beforeReading.get(req)?.();
-    const address = clientAddress(req, this.#trustProxy);
+    const address = clientAddress(req, this.#proxies);
     return new Promise((resolve) => {
       const chunks = new Chunks();
       let done = false;

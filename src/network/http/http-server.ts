@@ -133,6 +133,8 @@ export class HttpServer {
     this.#keepAliveMs = keepAliveMs;
     this.#http = createServer({ ...OPTIONS, keepAliveTimeout: keepAliveMs });
     this.#http.timeout = SILENCE_TIMEOUT_MS;
+    // By default, node:http silently drops headers after the 1,000th, such as a proxy's. `maxHeaderSize` bounds them.
+    this.#http.maxHeadersCount = 0;
     // Matches `allowHalfOpen` in `#take`. This option is missing from the Node.js type definitions.
     Object.assign(this.#http, { httpAllowHalfOpen: true });
     this.#http.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) =>

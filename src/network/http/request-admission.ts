@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isIP, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { LRUCache } from 'lru-cache';
 import { normaliseHost } from '../../basics/address.js';
 import { ownedText } from '../../basics/text.js';
@@ -10,45 +10,25 @@ import { overflowsOf } from '../../ports/overflows.js';
 import type { Clock, Counter, Ports } from '../../ports/ports.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../ports/timers.js';
 import { digestOf, shownToken } from './admin-access.js';
+import { forwardedAddress, type ProxyOptions, type TrustedProxies, trustedProxiesOf } from './forwarding.js';
 import { type PeerReply, rawResponse, replyDraining, replyText } from './replies.js';
 
 /**
  * Returns the address that a client's limits are tracked under. IPv6 clients are grouped by /64, because each client
  * owns at least one (RFC 6177).
  *
- * Behind a trusted proxy we use the last entry of `X-Forwarded-For`, which the proxy wrote itself. `X-Real-IP` is only
- * a fallback, because a proxy that sets `X-Forwarded-For` may pass on a forged `X-Real-IP`.
- *
  * A forwarded request never gets a loopback address, so a forged or broken header can't escape the default rate limit.
  */
-export function clientAddress(req: IncomingMessage, trustProxy: boolean): string {
-  const named = forwardedAddress(req, trustProxy);
+export function clientAddress(req: IncomingMessage, proxies: TrustedProxies): string {
+  const named = forwardedAddress(req.headers, proxies);
   if (named === undefined) return networkOf(req.socket);
   const address = named === '' ? networkOf(req.socket) : network(named);
   return isLoopback(address) ? `forwarded ${address}` : address;
 }
 
-/** Returns `undefined` if no trusted proxy has named an address, and an empty string if the address is invalid. */
-export function forwardedAddress({ headers }: IncomingMessage, trustProxy: boolean): string | undefined {
-  const entries = trustProxy ? (headers['x-forwarded-for'] ?? headers['x-real-ip']) : undefined;
-  return entries === undefined ? undefined : lastAddress(String(entries));
-}
-
 /** Like `clientAddress`, for a direct connection without a proxy. */
 export function networkOf({ remoteAddress = '' }: Socket): string {
   return network(remoteAddress);
-}
-
-/** Address forms that some proxies write: `203.0.113.7:51234`, `[2001:db8::1]:443`, both also in quotes. */
-const WITH_PORT = /^"?(?:\[([^\]]+)\]|([\d.]+))(?::\d+)?"?$/;
-
-/** Returns the address in the last entry, or an empty string if that entry is not an IP address. */
-function lastAddress(entries: string): string {
-  const last = entries.slice(entries.lastIndexOf(',') + 1).trim();
-  if (isIP(last) > 0) return last;
-  const [, ipv6, ipv4] = WITH_PORT.exec(last) ?? [];
-  const address = ipv6 ?? ipv4 ?? '';
-  return isIP(address) > 0 ? address : '';
 }
 
 function network(address: string): string {
@@ -157,10 +137,9 @@ export const GUESSES_PER_SECOND = 100;
 /** Maximum number of rejected tokens that are remembered. The least recently seen are evicted first. */
 export const MAX_REJECTED_TOKENS = 256;
 
-export interface AdmissionOptions {
+export interface AdmissionOptions extends ProxyOptions {
   /** Requests per second per address, for each `Allowance`. It also applies to loopback. 0 selects the defaults. */
   readonly rateLimit: number;
-  readonly trustProxy: boolean;
 }
 
 function limitOf({ rateLimit }: AdmissionOptions, allowance: Allowance): RateLimit {
@@ -171,7 +150,7 @@ function limitOf({ rateLimit }: AdmissionOptions, allowance: Allowance): RateLim
 /** Returns how many client requests per second the sender of `req` may make, or `null` if it has no limit. */
 export function rateLimitFor(req: IncomingMessage, options: AdmissionOptions): number | null {
   const { perSecond, isLoopbackFree } = limitOf(options, 'clients');
-  return isLoopbackFree && isLoopback(clientAddress(req, options.trustProxy)) ? null : perSecond;
+  return isLoopbackFree && isLoopback(clientAddress(req, trustedProxiesOf(options))) ? null : perSecond;
 }
 
 /** Authorizes peers by their TLS certificate. Each method returns the reason for rejection, or `undefined`. */
@@ -189,7 +168,7 @@ export class RequestAdmission {
   readonly state: Pick<OwnState, 'now'>;
   readonly #limiters: Readonly<Record<Allowance, RateLimiter>>;
   readonly #peers: RateLimiter;
-  readonly #trustProxy: boolean;
+  readonly #proxies: TrustedProxies;
   readonly #hasDefaultLimits: boolean;
   /** Digests of the tokens that were already charged as a guess. */
   readonly #rejected = new LRUCache<string, true>({ max: MAX_REJECTED_TOKENS });
@@ -205,7 +184,7 @@ export class RequestAdmission {
     this.state = state;
     this.#certificates = certificates;
     const { clock, metrics } = ports;
-    this.#trustProxy = options.trustProxy;
+    this.#proxies = trustedProxiesOf(options);
     this.#hasDefaultLimits = !options.rateLimit;
     this.#overflows = overflowsOf(metrics, 'wrong_tokens');
     const forgotten = metrics.counter(
@@ -250,7 +229,7 @@ export class RequestAdmission {
 
   /** Call this after an admitted request was answered. A 403 counts as a guess at a token. */
   countGuess(req: IncomingMessage, res: ServerResponse, allowance: Allowance): void {
-    if (res.statusCode === 403) this.countGuessOf(clientAddress(req, this.#trustProxy), shownToken(req), allowance);
+    if (res.statusCode === 403) this.countGuessOf(clientAddress(req, this.#proxies), shownToken(req), allowance);
   }
 
   /**
@@ -298,7 +277,7 @@ export class RequestAdmission {
 
   /** Like `refusalOfUpgrade`, for client sessions, which need no certificate. */
   refusalOfSession(req: IncomingMessage): string | undefined {
-    if (this.admitCall(clientAddress(req, this.#trustProxy))) return undefined;
+    if (this.admitCall(clientAddress(req, this.#proxies))) return undefined;
     return rawResponse(429, 'Rate limit exceeded', ['Retry-After', String(this.retryAfterSeconds)]);
   }
 
@@ -321,17 +300,17 @@ export class RequestAdmission {
 
   /** The client's address, as used for rate limits and fair share. */
   addressOf(req: IncomingMessage): string {
-    return clientAddress(req, this.#trustProxy);
+    return clientAddress(req, this.#proxies);
   }
 
   /** Like `addressOf`, but returns a whole IPv6 address. */
   ipOf(req: IncomingMessage): string | undefined {
-    const ip = forwardedAddress(req, this.#trustProxy) ?? req.socket.remoteAddress ?? '';
+    const ip = forwardedAddress(req.headers, this.#proxies) ?? req.socket.remoteAddress ?? '';
     return normaliseHost(ip.replace(/^::ffff:(?=\d+\.)/, ''));
   }
 
   #admit(limiter: RateLimiter, req: IncomingMessage, res: ServerResponse): boolean {
-    if (limiter.take(clientAddress(req, this.#trustProxy))) return true;
+    if (limiter.take(clientAddress(req, this.#proxies))) return true;
     replyText(res, 429, 'Rate limit exceeded', ['Retry-After', String(limiter.retryAfterSeconds)]);
     return false;
   }

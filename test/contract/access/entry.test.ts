@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createConnection } from 'node:net';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { reachText } from '../../../src/basics/reach.js';
 import { connect } from '../../../src/client/index.js';
@@ -92,6 +92,7 @@ test('a chosen port with its own token is no gap, and serves pages that have the
   const { laptop, gaps } = await secured({ clientToken: TOKEN });
   expect(gaps).toBeUndefined();
   expect([await read(laptop, PAGE), await read(laptop, [...PAGE, BEARER])]).toEqual([401, 200]);
+  expect(await read(laptop, ['Origin: null', 'X-Forwarded-For: 198.51.100.7', LOCAL, BEARER])).toBe(200);
 });
 
 test.for([PRIVATE, {}])('the guard is on before the first welcome: %o', async (parts) => {
@@ -121,6 +122,32 @@ test('an open member refuses public addresses and other sites on every route but
   expect(lines).toEqual([expect.stringContaining('--allow-from'), expect.stringContaining('--allow-origin')]);
   const metrics = await (await fetch(`${node.url}/v1/metrics`)).text();
   expect(metrics).toContain(`repram_entry_refusals_total{reason="address"} ${WAYS_IN.length + 3}`);
+});
+
+test('any address in a forwarding header can refuse a request, even without --trust-proxy', async () => {
+  const node = await nodes.start({ clusterSecrets: [] });
+  await node.client.put('k', 'private');
+  for (const headers of [
+    ['X-Forwarded-For: 198.51.100.7, 10.0.0.1'],
+    ['X-Forwarded-For: 10.0.0.1', 'X-Forwarded-For: 198.51.100.7'],
+    ['X-Forwarded-For: 10.0.0.1', 'X-Real-IP: 198.51.100.7'],
+    ['Forwarded: for="[2001:db8::1]:443"'],
+  ])
+    await expectClosed(node, [LOCAL, ...headers]);
+  const padding = Array<string>(2100).fill('a: b');
+  expect(await read(node, [LOCAL, ...padding, 'X-Real-IP: 198.51.100.7'])).toBe(403);
+  expect(await read(node, [...from('unknown, 10.0.0.1'), 'Forwarded: for=_hidden'])).toBe(200);
+  expect((await ask(node.port, 'GET', '/readyz', { headers: from('198.51.100.7') })).status).toBe(200);
+
+  // A proxy reuses its connection, which the fast lane has admitted by then.
+  const socket = createConnection(node.port, '127.0.0.1');
+  onTestFinished(() => void socket.destroy());
+  const send = async (headers: readonly string[]) => {
+    socket.write(['GET /v1/data/k HTTP/1.1', ...headers, '', ''].join('\r\n'));
+    return String(await once(socket, 'data'));
+  };
+  expect(await send([LOCAL])).toMatch(/^HTTP\/1.1 200/);
+  expect(await send(from('198.51.100.7'))).toMatch(/^HTTP\/1.1 403.*198\.51\.100\.7.*must strip X-Forwarded-For/s);
 });
 
 test('an attached node refuses the private addresses that a member serves', async () => {

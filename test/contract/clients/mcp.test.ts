@@ -167,6 +167,26 @@ test('cross-origin requests are rejected, whichever host name they use', async (
   expect(headers).not.toHaveProperty('access-control-allow-origin');
 });
 
+test.each([
+  ['--allow-origin', 'https://page.example', { allowOrigins: ['https://page.example'] }],
+  ['a token', 'null', { clientToken: 't'.repeat(32), host: '127.0.0.1' }],
+])('%s lets a page at %s use the tools', async (_, origin, config) => {
+  const node = await nodes.start(config);
+  const page = [`Origin: ${origin}`];
+  const asked = ['Access-Control-Request-Method: POST', 'Access-Control-Request-Headers: mcp-session-id'];
+  expect((await ask(node.port, 'OPTIONS', '/mcp', { headers: [...page, ...asked] })).headers).toMatchObject({
+    'access-control-allow-origin': origin,
+    'access-control-allow-headers': expect.stringContaining('mcp-session-id'),
+  });
+  expect(await rpc(node, 'tools/list', {}, [...page, `Authorization: Bearer ${'t'.repeat(32)}`])).toMatchObject({
+    status: 200,
+    headers: {
+      'access-control-allow-origin': origin,
+      'access-control-expose-headers': expect.stringContaining('mcp-session-id'),
+    },
+  });
+});
+
 test('a read-only client token can only read, and a request without a token is rejected', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'mcp-'));
   const clientTokensFile = join(directory, 'tokens');

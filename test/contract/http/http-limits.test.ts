@@ -115,6 +115,14 @@ describe('the rate limit', () => {
     expect(await metric(port, 'repram_rate_limited_requests_total', ['X-Forwarded-For: 192.0.2.250'])).toBe(5);
   });
 
+  test('gives each client behind two proxies its own limit', async () => {
+    const port = await start({ rateLimit: SLOW_RATE, trustProxy: true, proxyRanges: ['203.0.113.0/24'] });
+    const from = (forwarded: string) => health(port, [`X-Forwarded-For: ${forwarded}`]).then(({ status }) => status);
+    expect(await from('192.0.2.1, 203.0.113.10')).toBe(200);
+    expect(await from('192.0.2.2, 203.0.113.10')).toBe(200);
+    expect(await from('192.0.2.77, 192.0.2.1, 203.0.113.11')).toBe(429);
+  });
+
   test('ignores X-Forwarded-For if the proxy is not trusted', async () => {
     const port = await start({ rateLimit: SLOW_RATE });
     expect((await health(port, ['X-Forwarded-For: 192.0.2.1'])).status).toBe(200);

@@ -167,7 +167,8 @@ describe('access control', () => {
     ['a web page', ['Origin: https://page.example'], NOT_ALLOWED],
     ['a local web page', ['Origin: http://localhost:3000'], NO_TOKEN],
     ['a web page using DNS rebinding', ['Host: rebound.example'], NO_TOKEN],
-    ['a proxy', ['X-Forwarded-For: 192.0.2.1'], NO_TOKEN],
+    ['a proxy', ['X-Forwarded-For: 10.0.2.1'], NO_TOKEN],
+    ["a proxy's public client", ['X-Forwarded-For: 192.0.2.1'], NOT_ALLOWED],
   ])('without an admin token, rejects %s', async (_, headers, refusal) => {
     for (const [method, path] of [
       ['POST', '/v1/cluster/drain'],

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { entrySettingsOf, reachOf, refusalOf } from '../../../src/api/routing/entry-rule.js';
 import { reachText } from '../../../src/basics/reach.js';
 import { rangeList } from '../../../src/config/address-ranges.js';
+import { originList } from '../../../src/config/origin-list.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 
 const [OWN, SEED, STRANGER, LAN] = ['203.0.113.1', '203.0.113.2', '198.51.100.7', '192.168.1.9'];
@@ -138,12 +139,52 @@ describe('pages', () => {
     ["a named site's image", { 'sec-fetch-site': 'cross-site', referer: 'https://site.example/a' }, NAMED, true],
     ["a named site's other port", { origin: 'https://site.example:8443' }, NAMED, false],
     ["a proxy's name", { host: 'site.example' }, NAMED, true],
-    ['any site, with *', { origin: 'null', host: 'any.example' }, { allowOrigins: ['*'] }, true],
+    ['any site, with *', { ...SITE, host: 'any.example' }, { allowOrigins: ['*'] }, true],
+    ['a sandboxed page, with *', { origin: 'null' }, { allowOrigins: ['*'] }, false],
     ['another site, with --allow-from all', SITE, { allowFrom: ['all'] }, false],
     ['another site on an open network', SITE, ROOT_LIST, true],
     ['curl under any name', { 'user-agent': 'curl/8', host: 'any.example' }, {}, true],
   ])('%s', (_, headers, config, isLetIn) => {
     expect(routesFor({ headers: { ...BROWSER, ...headers } }, config)).toBe(isLetIn ? ALL : 'health');
+  });
+
+  function adviceFor(headers, visit = {}, config = {}) {
+    const settings = entrySettingsOf({ ...defaultConfig(), ...config });
+    const around = { isAttached: false, own: new Set(), peers: new Set() };
+    return refusalOf(
+      { route: 'data', addresses: [LAN], headers: { ...BROWSER, ...headers }, ...visit },
+      settings,
+      around,
+    )?.text;
+  }
+
+  it.each(['https://site.example', 'vscode-webview://1a2b3c', 'chrome-extension://abc', 'app://.'])(
+    'advises --allow-origin for %s, which then lets it in',
+    (origin) => {
+      expect(adviceFor({ origin })).toContain('--allow-origin');
+      const parsed = originList.parse(origin);
+      expect(adviceFor({ origin }, {}, { allowOrigins: parsed.ok ? parsed.value : [] })).toBeUndefined();
+    },
+  );
+
+  it.each([
+    { origin: 'null' },
+    { origin: 'null', host: 'any.example' },
+    { origin: 'file://' },
+    { origin: 'vscode-webview://' },
+    { 'sec-fetch-site': 'cross-site' },
+  ])('advises only a token for %j', (headers) => {
+    expect(adviceFor(headers)).toMatch(/needs a client token.*REPRAM_CLIENT_TOKEN/);
+    expect(adviceFor(headers)).not.toContain('--allow-origin');
+  });
+
+  it.each([{ route: 'admin' }, { route: 'peers' }, { isOverview: true }])(
+    'advises nothing if no site can use the route: %j',
+    (visit) => expect(adviceFor(SITE, visit)).toMatch(/^Site not allowed(?!.*(--allow-origin|token))/),
+  );
+
+  it("advises --allow-origin for the status page under a proxy's name", () => {
+    expect(adviceFor({ host: 'site.example' }, { isOverview: true })).toContain('--allow-origin');
   });
 
   it('leaves another site to the routes that ask for credentials', () => {

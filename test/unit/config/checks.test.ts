@@ -119,6 +119,12 @@ test('a certificate needs its key, and a CA file needs both', () => {
   ]);
 });
 
+test('further proxies need --trust-proxy', () => {
+  const flags = { 'proxy-ranges': '10.1.0.0/16,203.0.113.10' };
+  expect(problemsOf({ flags })).toEqual(['--proxy-ranges also requires --trust-proxy (REPRAM_TRUST_PROXY)']);
+  expect(problemsOf({ flags: { ...flags, 'trust-proxy': true } })).toEqual([]);
+});
+
 test('a TLS mode needs a certificate', () => {
   const missing = '--tls-cert-file (REPRAM_TLS_CERT_FILE) and --tls-key-file (REPRAM_TLS_KEY_FILE)';
   expect(problemsOf({ flags: { 'tls-mode': 'allow' } })).toEqual([`--tls-mode also requires ${missing}`]);

@@ -82,6 +82,7 @@ const BAD: Partial<Record<SettingName, readonly string[]>> = {
   writeTimeoutMs: ['5 minutes', '-5s', '.5', '9ms', 'Infinity', '11m'],
   rateLimit: ['0', '-1', 'NaN', '1e9'],
   trustProxy: ['maybe', '2'],
+  proxyRanges: ['all', '10.0.0.0/33', 'proxy.example'],
   logLevel: ['silent'],
   logFormat: ['text'],
   maxStorageBytes: ['1.5', '-1', '1048577'],

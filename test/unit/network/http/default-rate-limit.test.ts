@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { defaultConfig } from '../../../../src/config/resolve.js';
+import { trustedProxiesOf } from '../../../../src/network/http/forwarding.js';
 import {
   type AdmissionOptions,
   type Allowance,
@@ -34,7 +35,7 @@ function admitted(ask: () => boolean): number {
 function limitsOf(remote: string, given: Partial<AdmissionOptions> = {}, headers: Record<string, string> = {}) {
   const { gate, options } = gateWith(given);
   const req = fakeRequest(headers, remote);
-  const address = clientAddress(req, options.trustProxy);
+  const address = clientAddress(req, trustedProxiesOf(options));
   return { burst: admitted(() => gate.admitCall(address)), shown: rateLimitFor(req, options) };
 }
 

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { trustedProxiesOf } from '../../../../src/network/http/forwarding.js';
 import {
   clientAddress,
   MAX_TRACKED_ADDRESSES,
@@ -11,6 +12,9 @@ import { ReadableMetrics } from '../../../support/ports.js';
 import { MIB, retainedBytes } from '../../../support/retained.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 import { fakeRequest } from './exchange.js';
+
+const DIRECT = trustedProxiesOf({ trustProxy: false });
+const PROXIED = trustedProxiesOf({ trustProxy: true });
 
 test.each([
   ['IPv4', '192.0.2.7', '192.0.2.7'],
@@ -24,12 +28,12 @@ test.each([
   ['IPv6 with an IPv4 tail', '64:ff9b::192.0.2.7', '64:ff9b:0:0::/64'],
   ['a closed socket', '', ''],
 ])('derives the client address for %s', (_, remote, expected) => {
-  expect(clientAddress(fakeRequest({}, remote), false)).toBe(expected);
+  expect(clientAddress(fakeRequest({}, remote), DIRECT)).toBe(expected);
 });
 
 test('treats two addresses in one /64 as the same client', () => {
   const [one, other] = ['2001:db8:0:1::1', '2001:db8:0:1:ffff::2'].map((ip) =>
-    clientAddress(fakeRequest({}, ip), false),
+    clientAddress(fakeRequest({}, ip), DIRECT),
   );
   expect(one).toBe(other);
 });
@@ -47,8 +51,8 @@ test.each([
   ['yields the /64 of an IPv6 entry', '2001:db8::1', '2001:db8:0:0::/64'],
 ])('behind a trusted proxy, X-Forwarded-For %s', (_, forwarded, expected) => {
   const headers = { 'x-forwarded-for': forwarded };
-  expect(clientAddress(fakeRequest(headers), true)).toBe(expected);
-  expect(clientAddress(fakeRequest(headers), false)).toBe('192.0.2.1');
+  expect(clientAddress(fakeRequest(headers), PROXIED)).toBe(expected);
+  expect(clientAddress(fakeRequest(headers), DIRECT)).toBe('192.0.2.1');
 });
 
 test.each([
@@ -65,8 +69,19 @@ test.each([
     '192.0.2.1',
   ],
 ])('behind a trusted proxy, X-Real-IP %s', (_, headers, expected) => {
-  expect(clientAddress(fakeRequest(headers), true)).toBe(expected);
-  expect(clientAddress(fakeRequest(headers), false)).toBe('192.0.2.1');
+  expect(clientAddress(fakeRequest(headers), PROXIED)).toBe(expected);
+  expect(clientAddress(fakeRequest(headers), DIRECT)).toBe('192.0.2.1');
+});
+
+test.each([
+  ['192.0.2.9, 198.51.100.1, 203.0.113.10', '198.51.100.1'],
+  ['198.51.100.1, 10.1.2.3:80, [2001:db8::1], ::ffff:203.0.113.10', '198.51.100.1'],
+  ['198.51.100.1, 10.1.2.3, 198.51.100.2', '198.51.100.2'],
+  ['10.1.0.1, 10.1.0.2', '10.1.0.1'],
+  ['198.51.100.1, unknown, 10.1.0.2', '10.1.0.2'],
+])('with further proxies, the client in "%s" is %s', (forwarded, expected) => {
+  const proxies = trustedProxiesOf({ trustProxy: true, proxyRanges: ['10.1.0.0/16', '203.0.113.10', '2001:db8::/32'] });
+  expect(clientAddress(fakeRequest({ 'x-forwarded-for': forwarded }), proxies)).toBe(expected);
 });
 
 describe('rate limiter', () => {
@@ -97,7 +112,7 @@ describe('rate limiter', () => {
     const limit = limiter({ perSecond: 1, burst: 1 });
     const addressOf = (i: number) => {
       const forwarded = `${'x'.repeat(16_000)}, 198.51.${100 + (i >> 7)}.${100 + (i & 127)}`;
-      return clientAddress(fakeRequest({ 'x-forwarded-for': forwarded }), true);
+      return clientAddress(fakeRequest({ 'x-forwarded-for': forwarded }), PROXIED);
     };
     const bytes = retainedBytes(() => {
       for (let i = 0; i < 1000; i++) limit.take(addressOf(i));
