@@ -137,7 +137,7 @@ describe('replica channel', () => {
 
   const REQUESTS = {
     read: { key, held: version, lineage: true },
-    keys: { prefix: key, cursor: key, limit: 1, isCurrent: true },
+    keys: { prefix: key, cursor: key, limit: 1, isCurrent: true, onlyLocks: true },
     job: { call: encodeCalls(calls.map((call) => ({ serial: 1, call }))), ticket: { to: 'i', serial: 1, oldest: 1 } },
     purge: { step: 'apply', ms: 1, list, entries: page },
     give: { entries, expired },

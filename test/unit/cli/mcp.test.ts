@@ -115,7 +115,7 @@ describe('the tools', () => {
     const create = vi.fn().mockResolvedValueOnce(written).mockResolvedValue(undefined);
     const replace = vi.fn().mockResolvedValueOnce(written).mockResolvedValue(undefined);
     const remove = vi.fn().mockResolvedValueOnce(true).mockResolvedValue(false);
-    const ask = await agentOf({ create, replace, delete: remove, getEntry: async () => undefined });
+    const ask = await agentOf({ create, replace, delete: remove, getMany: async () => new Map() });
     const stored = { stored: true, key: 'k', ttl_seconds: 60, version: '"2"', expires_at: expect.any(String) };
     const note = { key: 'k', data: 'mine', ttl_seconds: 60 };
     expect(await ask('repram_store', { ...note, only_if_absent: true })).toEqual(stored);
