@@ -28,7 +28,14 @@ const ROWS: readonly LockRow[] = [
   { title: 'create for an hour, 64 at a time', call: 'create', atOnce: 64, count: 2560, ownTarget: '≥ 0.7' },
   { title: 'create for 30 s, 64 at a time', call: 'createBrief', atOnce: 64, count: 2560, ownTarget: '≥ 0.7' },
   { title: 'write, one at a time', call: 'put', atOnce: 1, count: 512 },
-  { title: 'create for an hour, one at a time', call: 'create', atOnce: 1, count: 256, ownTarget: '≥ 0.8' },
+  {
+    title: 'create for an hour, one at a time',
+    call: 'create',
+    atOnce: 1,
+    count: 256,
+    target: '≥ 1× NATS',
+    ownTarget: '≥ 0.8',
+  },
   { title: 'create for 30 s, one at a time', call: 'createBrief', atOnce: 1, count: 512, ownTarget: '≥ 0.8' },
   { title: 'take and release a lock, one caller', call: 'lock', atOnce: 1, count: 256, target: '≥ 1× NATS' },
 ];

@@ -154,13 +154,14 @@ function queuePart(nodes: number, title: string, rivals: readonly Program[], tar
 
 /** @param least the targets for old, recent and changing keys, and for one read at a time */
 function readFigures(least: readonly number[]): readonly Figure[] {
-  const [old, recent, changing, single] = least.map((ratio) => `≥ ${ratio}× NATS`);
+  const [old, recent, changing, single, singleRecent] = least.map((ratio) => `≥ ${ratio}× NATS`);
   return [
     higher('old', 'old keys, 64 at a time', '/s', old),
     higher('recent', 'keys that were just written, 64 at a time', '/s', recent),
     higher('changing', 'one key that changes all the time, 64 at a time', '/s', changing),
     higher('writes', '  its writes through another server', '/s'),
     higher('single', 'old keys, one at a time', '/s', single),
+    higher('singleRecent', 'a key that was just written, one at a time', '/s', singleRecent),
     lower('outdated', 'outdated answers in a turn', '', '0'),
   ];
 }
@@ -229,7 +230,7 @@ const PARTS: readonly Part[] = [
     title: 'Current reads of 1 KiB, through each server in turn',
     rivals: [programOf(nats, 'nats', (use) => withNatsSite(0, ({ members }) => use(members.ports)))],
     warmUps: ['reads'],
-    figures: readFigures([3, 2, 3, 0.8]),
+    figures: readFigures([3, 2, 3, 0.9, 0.8]),
   },
   {
     id: 'link-reads',
@@ -237,7 +238,7 @@ const PARTS: readonly Part[] = [
     title: 'Current reads of 1 KiB through an attached node or a leaf node',
     withServers: (use) => withOurSite(1, throughAttached(use)),
     rivals: [programOf(nats, 'nats', (use) => withNatsSite(1, throughAttached(use)))],
-    figures: readFigures([2, 2, 2]),
+    figures: readFigures([2, 2, 2, 0.6, 0.5]),
   },
   {
     load: 'bulk',

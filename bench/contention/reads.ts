@@ -16,7 +16,7 @@ const OLD_KEYS = 2000;
 /** Time for the old keys to reach every copy. The warm-up adds to it. */
 const AGING_MS = 2000;
 /** Reads on each server with `--seconds 1`. */
-const READS = { old: 6000, recent: 2000, single: 600 } as const;
+const READS = { old: 6000, recent: 2000, single: 600, singleRecent: 300 } as const;
 const CHANGING = 'changing';
 /** The changing key is read for a fixed time, because its rate varies too much for a fixed count. */
 const CHANGING_MS = 400;
@@ -81,6 +81,13 @@ export async function timeReads({ reader, writer }: ReadRoute, scale: number) {
   await concurrently(scale * READS.recent, AT_ONCE, async () => void (await reader.write(keyOf(keys++), 1)));
   const recent = await time(READS.recent, AT_ONCE, (index) => keyOf(first + index));
 
+  let singleRecent = 0;
+  for (let left = scale * READS.singleRecent; left > 0; left--) {
+    const key = keyOf(keys++);
+    await reader.write(key, 1);
+    singleRecent += await msOf(() => read(key, 1));
+  }
+
   const change = async (): Promise<void> => {
     await writer.write(CHANGING, ++versions);
     confirmed = versions;
@@ -94,7 +101,7 @@ export async function timeReads({ reader, writer }: ReadRoute, scale: number) {
     for (; performance.now() < endMs; reads++) await read(CHANGING, confirmed);
   };
   const [changing] = await Promise.all([msOf(() => concurrently(AT_ONCE, AT_ONCE, keepReading)), keepChanging()]);
-  return { old, single, recent, changing, reads, writes, outdated };
+  return { old, single, singleRecent, recent, changing, reads, writes, outdated };
 }
 
 /** Reads through each of the first `readers` ports. The changing key is written through the next port. */

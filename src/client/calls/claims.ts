@@ -5,7 +5,7 @@ import { inDoubt } from '../doubt.js';
 import { ReadEntry } from '../entry.js';
 import { OutcomeUnknown } from '../errors.js';
 import { whileMajority } from '../overrun.js';
-import { randomHex } from '../secrets.js';
+import { randomId } from '../query.js';
 import { IF_ABSENT } from '../session-format.js';
 import { unlessAborted, within } from '../time.js';
 import { askedTtl, lifetime } from '../ttls.js';
@@ -213,5 +213,5 @@ export class Claimant {
 function startOf(value: unknown, name: string | undefined): string {
   const told =
     value === undefined ? '' : `,"value":${jsonOf(value, 'the value of a lock must be a string or JSON-serializable')}`;
-  return `{"holder":"${randomHex(16)}"${told}${name === undefined ? '' : `,"name":${JSON.stringify(name)}`}`;
+  return `{"holder":"${randomId().replaceAll('-', '')}"${told}${name === undefined ? '' : `,"name":${JSON.stringify(name)}`}`;
 }
