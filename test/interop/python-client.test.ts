@@ -68,6 +68,7 @@ test.concurrent.for(
     'test_task_lists.Lists',
     'test_task_lists.Attempts',
     'test_values.ManyValues',
+    'test_many.Many',
     'test_values.Enums',
     'test_errors.Codes',
     'test_upstream.Sopholeth',
@@ -92,7 +93,7 @@ test.concurrent.for(
   runPythonTests(name, cluster.nodes, { ERROR_CODES: JSON.stringify(ERROR_CODES) }),
 );
 
-test.concurrent.for(classes('test_encryption.Encryption', 'test_outcomes.Encryption'))(
+test.concurrent.for(classes('test_encryption.Encryption', 'test_outcomes.Encryption', 'test_many.Encrypted'))(
   '%s passes with the cryptography package',
   async (name, { skip }) => {
     skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
@@ -176,6 +177,7 @@ describe('failover', () => {
 
   test.for([
     [...classes('test_defaults.NoMajority'), '1s'],
+    [...classes('test_many.Timeouts'), '5s'],
     [...classes('test_defaults.Weak'), '0'],
   ] as [string, string][])('%s passes with a write timeout of %s', async ([name, timeout], { onTestFinished }) => {
     const own = new ProcessCluster({ REPRAM_WRITE_TIMEOUT: timeout });

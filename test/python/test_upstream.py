@@ -71,6 +71,14 @@ class Sopholeth(unittest.TestCase):
         self.assertEqual(list(client.get_many(["b", "5%"])), ["5%"])
         self.assertEqual(self.paths.count(HEALTH), 1)
 
+    def test_many_keys_are_written_one_by_one_and_not_deleted(self) -> None:
+        written = self.client.put_many({"a": "x", "b": "y"}, 600)
+        self.assertEqual([each.ttl for each in written.values()], [600, 600])
+        with self.assertRaises(repram.KeysNotChanged) as raised:
+            self.client.delete_many(["a", "b"])
+        self.assertEqual([error.code for error in raised.exception.errors.values()], ["unknown_call"] * 2)
+        self.assertEqual((self.client.get("a"), self.client.get("b")), ("x", "y"))
+
     def test_other_calls_say_why_they_fail_and_store_nothing(self) -> None:
         client = self.client
         for code, words, call in (

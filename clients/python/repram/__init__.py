@@ -40,6 +40,7 @@ from ._errors import (
     WrongSecret,
 )
 from ._keep import Presence
+from ._many import KeysNotChanged
 from ._outcomes import TaskResult, TaskStatus
 from ._queues import AsyncQueue, Queue
 from ._results import (
@@ -62,9 +63,9 @@ from ._tasks import AsyncTask, ListedTask, SetAsideTask, Task
 
 __all__ = [
     "Added", "AsyncClaim", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change", "Claim", "ClaimLost",
-    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "ListedTask",
-    "LockInfo", "NewTask", "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Presence",
-    "Queue", "QueueInfo", "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task",
+    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "KeysNotChanged",
+    "ListedTask", "LockInfo", "NewTask", "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown",
+    "Presence", "Queue", "QueueInfo", "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task",
     "TaskResult", "TaskStatus", "TasksNotAdded", "TooLarge", "Unconfirmed", "Updated", "Written", "WrongSecret",
     "connect", "connect_async",
 ]  # fmt: skip

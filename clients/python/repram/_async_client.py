@@ -16,6 +16,7 @@ from typing import (
     Iterable,
     List,
     Literal,
+    Mapping,
     Optional,
     TypeVar,
     Union,
@@ -23,6 +24,7 @@ from typing import (
 )
 
 from ._arguments import Duration, body_of, lifetime, lifetime_or_keep, tag_of
+from ._calls import Calls
 from ._claims import AsyncClaim, acquire, lease_for
 from ._client import Repram, connect
 from ._counters import increment
@@ -30,6 +32,7 @@ from ._io import Asyncio, in_thread
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
 from ._locks import list_locks
+from ._many import ManyDeletes, ManyPuts
 from ._own_name import NameOption
 from ._queue_calls import QueueCalls, list_queues
 from ._queues import AsyncQueue
@@ -43,6 +46,10 @@ from ._watch import watch
 _T = TypeVar("_T")
 
 
+def _write(calls: Calls, verb: str, call: Callable[..., Awaitable[_T]], key: str, *arguments: object) -> Awaitable[_T]:
+    return calls.in_order(verb, key, lambda _: calls.limited(call, key, *arguments))
+
+
 class AsyncRepram:
     """
     A client for asyncio, with the methods of `Repram`. Its writes to a key take effect in the order in which they
@@ -51,7 +58,6 @@ class AsyncRepram:
 
     def __init__(self, client: Repram):
         self._calls = client._calls.under(replace(client._calls.open, io=Asyncio()))
-        self._limited = self._calls.limited
 
     async def __aenter__(self) -> AsyncRepram:
         return self
@@ -64,9 +70,6 @@ class AsyncRepram:
         self._calls.open.stop.set()
         await asyncio.wrap_future(in_thread(self._calls.close, or_here=True))
 
-    def _write(self, verb: str, call: Callable[..., Awaitable[_T]], key: str, *arguments: object) -> Awaitable[_T]:
-        return self._calls.in_order(verb, key, lambda _: self._limited(call, key, *arguments))
-
     async def put(
         self,
         key: str,
@@ -77,9 +80,24 @@ class AsyncRepram:
         cache: bool = False,
         quorum: Optional[bool] = None,
         force: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> Written:
-        put = partial(self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force).put, cache=cache)
-        return await self._write("write", put, key, body_of(value), lifetime(ttl))
+        calls = self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force).within(timeout)
+        put = partial(calls.put, cache=cache)
+        return await _write(calls, "write", put, key, body_of(value), lifetime(ttl))
+
+    async def put_many(
+        self,
+        values: Mapping[str, object],
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        cache: bool = False,
+        quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
+    ) -> Dict[str, Written]:
+        calls = self._calls.using(exact_ttl=exact_ttl, quorum=quorum).within(timeout)
+        return await ManyPuts(calls, values, lifetime(ttl), cache).run_in_order()
 
     async def create(
         self,
@@ -89,16 +107,11 @@ class AsyncRepram:
         *,
         exact_ttl: Optional[bool] = None,
         hold: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Decided]:
+        calls = self._calls.using(exact_ttl=exact_ttl, hold=hold).within(timeout)
         condition = {"If-None-Match": "*"}
-        return await self._write(
-            "write",
-            self._calls.using(exact_ttl=exact_ttl, hold=hold).write,
-            key,
-            body_of(value),
-            lifetime(ttl),
-            condition,
-        )
+        return await _write(calls, "write", calls.write, key, body_of(value), lifetime(ttl), condition)
 
     async def replace(
         self,
@@ -110,16 +123,11 @@ class AsyncRepram:
         exact_ttl: Optional[bool] = None,
         hold: Optional[bool] = None,
         force: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Decided]:
+        calls = self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).within(timeout)
         condition = {"If-Match": tag_of(etag)}
-        return await self._write(
-            "write",
-            self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).write,
-            key,
-            body_of(value),
-            lifetime_or_keep(ttl),
-            condition,
-        )
+        return await _write(calls, "write", calls.write, key, body_of(value), lifetime_or_keep(ttl), condition)
 
     async def update(
         self,
@@ -131,14 +139,12 @@ class AsyncRepram:
         exact_ttl: Optional[bool] = None,
         hold: bool = False,
         force: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Updated]:
         """`fn` runs in the event loop, and may be a coroutine function."""
-        update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
-        return await self._calls.in_order(
-            "update",
-            key,
-            partial(update.run, self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force), self._limited),
-        )
+        calls = self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).within(timeout)
+        update = Update(key, fn, ttl, initial_ttl, calls.timeout)
+        return await calls.in_order("update", key, partial(update.run, calls, calls.limited))
 
     async def increment(
         self,
@@ -148,9 +154,11 @@ class AsyncRepram:
         limit: Optional[int] = None,
         initial_ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Count:
         """Doesn't wait for this client's other writes to the key, so that the nodes can decide many calls at once."""
-        return await self._limited(increment, self._calls.using(exact_ttl=exact_ttl), key, by, limit, initial_ttl)
+        calls = self._calls.using(exact_ttl=exact_ttl).within(timeout)
+        return await calls.limited(increment, calls, key, by, limit, initial_ttl)
 
     def queue(
         self,
@@ -168,35 +176,66 @@ class AsyncRepram:
             QueueCalls(self._calls.using(exact_ttl=exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
         )
 
-    async def queues(self, prefix: str = "") -> List[QueueInfo]:
-        return await self._calls.limited(list_queues, self._calls, prefix)
+    async def queues(self, prefix: str = "", *, timeout: Optional[Duration] = None) -> List[QueueInfo]:
+        calls = self._calls.within(timeout)
+        return await calls.limited(list_queues, calls, prefix)
 
-    async def delete(self, key: str, *, etag: Tag = "*", hold: Optional[bool] = None, force: bool = False) -> bool:
-        return await self._write("delete", self._calls.using(hold=hold, force=force).delete, key, tag_of(etag))
+    async def delete(
+        self,
+        key: str,
+        *,
+        etag: Tag = "*",
+        hold: Optional[bool] = None,
+        force: bool = False,
+        timeout: Optional[Duration] = None,
+    ) -> bool:
+        calls = self._calls.using(hold=hold, force=force).within(timeout)
+        return await _write(calls, "delete", calls.delete, key, tag_of(etag))
 
-    async def get(self, key: str, *, quorum: Optional[bool] = None) -> Optional[str]:
-        entry = await self._limited(self._calls.using(quorum=quorum).read, key)
+    async def delete_many(
+        self, keys: Iterable[str], *, hold: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Dict[str, bool]:
+        return await ManyDeletes(self._calls.using(hold=hold).within(timeout), keys).run_in_order()
+
+    async def get(
+        self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Optional[str]:
+        calls = self._calls.using(quorum=quorum).within(timeout)
+        entry = await calls.limited(calls.read, key)
         return None if entry is None else entry.text()
 
-    async def get_json(self, key: str, *, quorum: Optional[bool] = None) -> Any:
-        entry = await self._limited(self._calls.using(quorum=quorum).read, key)
+    async def get_json(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> Any:
+        calls = self._calls.using(quorum=quorum).within(timeout)
+        entry = await calls.limited(calls.read, key)
         return None if entry is None else entry.json()
 
-    async def get_bytes(self, key: str, *, quorum: Optional[bool] = None) -> Optional[bytes]:
-        entry = await self._limited(self._calls.using(quorum=quorum).read, key)
+    async def get_bytes(
+        self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Optional[bytes]:
+        calls = self._calls.using(quorum=quorum).within(timeout)
+        entry = await calls.limited(calls.read, key)
         return None if entry is None else entry.value
 
-    async def get_entry(self, key: str, *, quorum: Optional[bool] = None) -> Optional[Entry]:
-        return await self._limited(self._calls.using(quorum=quorum).read, key)
+    async def get_entry(
+        self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Optional[Entry]:
+        calls = self._calls.using(quorum=quorum).within(timeout)
+        return await calls.limited(calls.read, key)
 
-    async def get_many(self, keys: Iterable[str], *, quorum: Optional[bool] = None) -> Dict[str, Entry]:
-        return await self._limited(read_many, self._calls.using(quorum=quorum), keys)
+    async def get_many(
+        self, keys: Iterable[str], *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Dict[str, Entry]:
+        calls = self._calls.using(quorum=quorum).within(timeout)
+        return await calls.limited(read_many, calls, keys)
 
-    async def get_info(self, key: str, *, quorum: Optional[bool] = None) -> Optional[KeyInfo]:
-        return await self._limited(self._calls.using(quorum=quorum).info, key)
+    async def get_info(
+        self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Optional[KeyInfo]:
+        calls = self._calls.using(quorum=quorum).within(timeout)
+        return await calls.limited(calls.info, key)
 
-    async def exists(self, key: str, *, quorum: Optional[bool] = None) -> bool:
-        return await self.get_info(key, quorum=quorum) is not None
+    async def exists(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> bool:
+        return await self.get_info(key, quorum=quorum, timeout=timeout) is not None
 
     @overload
     async def wait(
@@ -234,17 +273,27 @@ class AsyncRepram:
             raise
 
     async def locks(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[LockInfo, None]:
         """Use it with `async for`."""
-        async for lock in list_locks(self._calls.using(quorum=quorum), prefix, after):
+        async for lock in list_locks(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after):
             yield lock
 
     async def keys(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[str, None]:
         """Use it with `async for`."""
-        async for key in key_names(self._calls.using(quorum=quorum), prefix, after):
+        async for key in key_names(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after):
             yield key
 
     @overload
@@ -255,20 +304,39 @@ class AsyncRepram:
         after: Optional[str] = None,
         quorum: Optional[bool] = None,
         values: Literal[False] = False,
+        timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[KeyInfo, None]: ...
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: Literal[True]
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: Literal[True],
+        timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[Entry, None]: ...
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: bool,
+        timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[Union[KeyInfo, Entry], None]: ...
     async def list(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool = False
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[Union[KeyInfo, Entry], None]:
         """Use it with `async for`."""
-        calls = self._calls.using(quorum=quorum)
+        calls = self._calls.using(quorum=quorum).within(timeout, per_request=True)
         async for item in key_entries(calls, prefix, after) if values else key_infos(calls, prefix, after):
             yield item
 

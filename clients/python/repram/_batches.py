@@ -68,7 +68,7 @@ class TaskList:
         except ClientError as error:
             self.error = error
             return [self.doubt(error) if self.call.is_in_doubt else None] * len(items)
-        self._results = _results_in(answer.body, len(items))
+        self._results = results_in(answer.body, len(items))
         return [self._outcome_of(result) for result in self._results]
 
     def overtaken(self) -> Dict[int, ClientError]:
@@ -98,7 +98,7 @@ class TaskList:
         return self.doubt(refusal) if may_have_happened(refusal) else None
 
 
-def _results_in(body: bytes, count: int) -> List[Any]:
+def results_in(body: bytes, count: int) -> List[Any]:
     """If the answer is unreadable, every outcome is unknown."""
     try:
         results = list(json.loads(body)["results"])

@@ -7,13 +7,17 @@ import os
 import re
 import threading
 import weakref
+from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
+from math import inf
 from typing import (
     Any,
     Awaitable,
     Callable,
     Dict,
     Hashable,
+    Iterable,
     Literal,
     Mapping,
     MutableMapping,
@@ -23,12 +27,13 @@ from typing import (
     TypeVar,
 )
 
-from ._arguments import KEEP, AskedTtl, path_of, utf8
+from ._arguments import KEEP, AskedTtl, Duration, path_of, seconds_of, utf8
 from ._cipher import Cipher
 from ._clock import now
 from ._doubt import unconfirmed_if
 from ._errors import (
     BadUsage,
+    Busy,
     ClientError,
     NotReadable,
     OutcomeUnknown,
@@ -38,12 +43,12 @@ from ._errors import (
     with_code,
 )
 from ._io import Limits
-from ._lines import Line, Turn
+from ._lines import Line, Turn, wait_for_turn
 from ._nodes import Nodes
 from ._own_name import NameOption, checked_name, name_of
 from ._pool import MAX_CALLS
 from ._renewal import Renewal
-from ._request import CURRENT, QUORUM, Answer, Call, with_parameter
+from ._request import CURRENT, QUORUM, Answer, Call, EarlierAttempt, with_parameter
 from ._results import Decided, Entry, KeyInfo, UnreadableEntry, Written
 from ._retry_policy import AGAIN
 from ._ttls import TtlWarnings, adjustment
@@ -60,6 +65,11 @@ Role = Literal["", "claim", "waiter", "renewal"]
 
 def _unconfirmed(key: str) -> Unconfirmed:
     return Unconfirmed(f"no majority has confirmed the write of {key!r}; it may still take effect")
+
+
+def check_cache(cache: object) -> None:
+    if not isinstance(cache, bool):
+        raise BadUsage("option 'cache' must be True or False")
 
 
 class Calls:
@@ -93,6 +103,17 @@ class Calls:
     @property
     def is_local(self) -> bool:
         return self.quorum is False
+
+    @property
+    def timeout(self) -> float:
+        return self.open.timeout or self.nodes.timeout
+
+    def within(self, timeout: Optional[Duration], per_request: bool = False) -> Calls:
+        """Returns calls with their own timeout, which starts now. A listing needs one `per_request`."""
+        if timeout is None:
+            return self
+        seconds = seconds_of("timeout", timeout)
+        return self.under(replace(self.open, timeout=seconds, timeout_end=inf if per_request else now() + seconds))
 
     def using(self, **options: Optional[bool]) -> Calls:
         """Like `under`, for the options `exact_ttl`, `quorum`, `hold` and `force`. `None` keeps our setting."""
@@ -150,9 +171,15 @@ class Calls:
             return table.setdefault(name, new)
 
     async def limited(self, call: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
-        """Limits the number of sockets in an event loop. A call's timeout starts when it gets one."""
+        """Limits the number of sockets in an event loop. The client's timeout starts when a call gets one."""
         line = self.line("sockets", size=MAX_CALLS)
-        await line.enter(self.open)
+
+        def check() -> None:
+            if now() >= self.open.timeout_end:
+                why = "this client's earlier calls use all its connections"
+                raise with_code(Busy(f"sent nothing within the {self.timeout:g} s timeout: {why}", 409), "timed_out")
+
+        await line.enter(self.open, check)
         try:
             return await call(*arguments)
         finally:
@@ -165,19 +192,11 @@ class Calls:
         calls doesn't fail just because it is long. To bound the line under a lasting flood, new calls are rejected
         while it is more than one timeout behind.
         """
-        utf8("key", key)
-        line, start, timeout = self.line("write", key), now(), self.nodes.timeout
-
-        def check() -> None:
-            if now() >= max(start, line.moved) + timeout:
-                raise timed_out(verb, key, timeout, "this client's earlier writes to the key did not finish")
-
-        if verb != "update" and line.yielding is not None:
-            line.yielding.end()
-        if line.longest_wait() > timeout:
-            raise timed_out(verb, key, timeout, "this client's earlier writes to the key have already waited longer")
+        line = self._write_line(verb, key)
+        start = now()
+        check = partial(self._check_wait, verb, key, line, start)
         await line.enter(self.open, check)
-        turn = Turn(line, max(start, line.moved) + timeout)
+        turn = Turn(line, self._turn_end(line, start))
         try:
             check()
             result = await write(turn)
@@ -186,6 +205,43 @@ class Calls:
         finally:
             turn.end()
 
+    async def all_in_order(self, verb: str, keys: Iterable[str], write: Callable[[], Awaitable[_T]]) -> _T:
+        """
+        Like `in_order`, for many keys in an event loop. It joins all lines before it waits in any, so later writes
+        can't overtake it, and two such calls can't wait for each other.
+        """
+        lines = {key: self._write_line(verb, key) for key in keys}
+        start = now()
+        with ExitStack() as places:
+            turns = {key: line.join(self.open) for key, line in lines.items()}
+            for key, line in lines.items():
+                places.callback(line.withdraw, turns[key])
+            for key, line in lines.items():
+                await wait_for_turn(turns[key], self.open, partial(self._check_wait, verb, key, line, start))
+                line.handed = None
+            result = await write()
+            for line in lines.values():
+                line.moved = now()
+            return result
+
+    def _write_line(self, verb: str, key: str) -> Line:
+        """Returns the line that a new write must join, or raises if that line is too far behind."""
+        utf8("key", key)
+        line = self.line("write", key)
+        if verb != "update" and line.yielding is not None:
+            line.yielding.end()
+        if line.longest_wait() > self.timeout:
+            why = "this client's earlier writes to the key have already waited longer"
+            raise timed_out(verb, key, self.timeout, why)
+        return line
+
+    def _turn_end(self, line: Line, start: float) -> float:
+        return min(max(start, line.moved) + self.timeout, self.open.timeout_end)
+
+    def _check_wait(self, verb: str, key: str, line: Line, start: float) -> None:
+        if now() >= self._turn_end(line, start):
+            raise timed_out(verb, key, self.timeout, "this client's earlier writes to the key did not finish")
+
     async def put(
         self,
         key: str,
@@ -193,11 +249,12 @@ class Calls:
         asked: Optional[int],
         warns: bool = True,
         cache: bool = False,
+        earlier: Optional[EarlierAttempt] = None,
     ) -> Written:
-        if not isinstance(cache, bool):
-            raise BadUsage("option 'cache' must be True or False")
+        """`earlier` is set if a list may have stored the value."""
+        check_cache(cache)
         began = now()
-        answer, has_right_ttl = await self._put(key, body, asked, cache)
+        answer, has_right_ttl = await self._put(key, body, asked, cache, earlier=earlier)
         if not has_right_ttl:
             with unconfirmed_if(lambda: True, key):
                 answer, _ = await self._put(key, body, asked, cache)
@@ -210,7 +267,7 @@ class Calls:
             with unconfirmed_if(lambda: True, key):
                 told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
         given = told.whole("x-original-ttl", asked or 0)
-        return Written(key, given, self._adjusted(key, asked, given, warns), answer.status == 201, told.version)
+        return Written(key, given, self.adjusted(key, asked, given, warns), answer.status == 201, told.version)
 
     async def _repeat(self, key: str, body: bytes, asked: Optional[int], cache: bool, began: float) -> Answer:
         """
@@ -220,7 +277,7 @@ class Calls:
         """
         pause = AGAIN
         try:
-            while now() + pause < began + self.nodes.timeout:
+            while now() + pause < min(began + self.timeout, self.open.timeout_end):
                 await self.open.pause(pause)
                 await self.nodes.ask(Call("HEAD", self.read_path(key), self.open, spent=now() - began))
                 answer, has_right_ttl = await self._put(key, body, asked, cache, now() - began)
@@ -234,7 +291,13 @@ class Calls:
         raise _unconfirmed(key)
 
     async def _put(
-        self, key: str, body: bytes, asked: Optional[int], cache: bool, spent: float = 0
+        self,
+        key: str,
+        body: bytes,
+        asked: Optional[int],
+        cache: bool,
+        spent: float = 0,
+        earlier: Optional[EarlierAttempt] = None,
     ) -> Tuple[Answer, bool]:
         """
         Also returns whether the value got the right TTL. An upstream node takes its default instead of an exact TTL,
@@ -253,6 +316,7 @@ class Calls:
             # don't count until one answers, so that a client with one URL can create keys offline.
             path = with_parameter(path, "failover=true")
         call = Call("PUT", path, self.open, body=self.encrypted(key, body), spent=spent, is_local=self.is_local)
+        call.earlier = earlier
         call.stores, call.assumed_ttl = key, assumed_ttl(asked, is_exact)
         answer = await self.nodes.ask(call)
         self.nodes.is_upstream = answer.is_upstream_write
@@ -328,17 +392,24 @@ class Calls:
             )
         asked = ttl if isinstance(ttl, int) else None
         given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
-        adjusted = self._adjusted(key, asked, given)
+        adjusted = self.adjusted(key, asked, given)
         return Decided(key, given, adjusted, answer.version, fence, answer.aged(answer.whole("x-remaining-ttl")))
 
     async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
+        return (await self._change(self._deletion(key, version, limits), "deleted")).status == 200
+
+    async def repeat_delete(self, key: str, list_id: str, earlier: EarlierAttempt) -> bool:
+        """Gets the result for a key that a list may have deleted."""
+        call = replace(self._deletion(key, "*", None), list_id=list_id, earlier=earlier, is_in_doubt=True)
+        return (await self._change(call, "deleted")).status == 200
+
+    def _deletion(self, key: str, version: str, limits: Optional[Limits]) -> Call:
         path, unconfirmed = path_of(key), self.nodes.unconfirmed.seconds_left(key)
         if unconfirmed:
             path += f"?unconfirmed={unconfirmed}"
         # `*` would fail if only a cut-off node has the value, or if the key is blocked without a value.
         condition = {"If-Match": version} if version != "*" or not (unconfirmed or self.force) else {}
-        call = Call("DELETE", path, limits or self.open, condition, changes=key)
-        return (await self._change(call, "deleted")).status == 200
+        return Call("DELETE", path, limits or self.open, condition, changes=key)
 
     async def _change(self, call: Call, what: str) -> Answer:
         """Performs a conditional write or a delete at most once."""
@@ -355,7 +426,7 @@ class Calls:
             raise OutcomeUnknown(f"{call.doubt_text}: a response was lost, and the key has changed since")
         return answer
 
-    def _adjusted(self, key: str, asked: Optional[int], given: int, warns: bool = True) -> Optional[str]:
+    def adjusted(self, key: str, asked: Optional[int], given: int, warns: bool = True) -> Optional[str]:
         """Reports and returns how the node changed the TTL of a value."""
         how = adjustment(asked, given)
         if how and self.exact_ttl:

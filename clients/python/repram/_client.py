@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Dict, Generator, Iterable, Iterator, List, Literal, Optional, Union, overload
+from typing import Any, Dict, Generator, Iterable, Iterator, List, Literal, Mapping, Optional, Union, overload
 
 from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, switch, tag_of, variable
 from ._calls import Calls
@@ -16,6 +16,7 @@ from ._io import iterate_blocking, run_blocking
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
 from ._locks import list_locks
+from ._many import ManyDeletes, ManyPuts
 from ._nodes import Nodes
 from ._own_name import NameOption
 from ._queue_calls import QueueCalls, list_queues
@@ -60,6 +61,7 @@ class Repram:
         cache: bool = False,
         quorum: Optional[bool] = None,
         force: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> Written:
         """
         Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
@@ -69,10 +71,27 @@ class Repram:
         With `cache=True`, raises `Full` above 80% of the storage cap, which leaves room for other data.
         """
         return run_blocking(
-            self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force).put(
-                key, body_of(value), lifetime(ttl), cache=cache
-            )
+            self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force)
+            .within(timeout)
+            .put(key, body_of(value), lifetime(ttl), cache=cache)
         )
+
+    def put_many(
+        self,
+        values: Mapping[str, object],
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        cache: bool = False,
+        quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
+    ) -> Dict[str, Written]:
+        """
+        Like `put` for each key, in few requests. It isn't atomic: unless every key succeeds, it raises
+        `KeysNotChanged`, which says what became of each key.
+        """
+        calls = self._calls.using(exact_ttl=exact_ttl, quorum=quorum).within(timeout)
+        return run_blocking(ManyPuts(calls, values, lifetime(ttl), cache).run())
 
     def create(
         self,
@@ -82,6 +101,7 @@ class Repram:
         *,
         exact_ttl: Optional[bool] = None,
         hold: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Decided]:
         """
         Writes a value only if the key doesn't exist, and returns `None` if it does. If several clients try at once,
@@ -92,9 +112,9 @@ class Repram:
         the value expires, for at most a day. With `hold=False`, the call causes no block and waits for none.
         """
         return run_blocking(
-            self._calls.using(exact_ttl=exact_ttl, hold=hold).write(
-                key, body_of(value), lifetime(ttl), {"If-None-Match": "*"}
-            )
+            self._calls.using(exact_ttl=exact_ttl, hold=hold)
+            .within(timeout)
+            .write(key, body_of(value), lifetime(ttl), {"If-None-Match": "*"})
         )
 
     def replace(
@@ -107,15 +127,16 @@ class Repram:
         exact_ttl: Optional[bool] = None,
         hold: Optional[bool] = None,
         force: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Decided]:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
         existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
         return run_blocking(
-            self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).write(
-                key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)}
-            )
+            self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force)
+            .within(timeout)
+            .write(key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)})
         )
 
     def update(
@@ -128,6 +149,7 @@ class Repram:
         exact_ttl: Optional[bool] = None,
         hold: bool = False,
         force: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Updated]:
         """
         Reads the key, passes its entry (or `None`) to `fn`, and writes the result unless another client wrote first. In
@@ -141,13 +163,14 @@ class Repram:
         A call takes effect at most once. It raises `Busy` if it wrote nothing within the client's timeout, and
         `OutcomeUnknown` like `replace`.
         """
-        update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
+        calls = self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).within(timeout)
+        update = Update(key, fn, ttl, initial_ttl, calls.timeout)
         run = partial(
             update.run,
-            self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force),
+            calls,
             lambda call, *arguments: call(*arguments),
         )
-        return run_blocking(self._calls.in_order("update", key, run))
+        return run_blocking(calls.in_order("update", key, run))
 
     def increment(
         self,
@@ -157,12 +180,15 @@ class Repram:
         limit: Optional[int] = None,
         initial_ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Count:
         """
         Adds to a whole number, unless that would pass `limit`. A missing key counts as 0 and gets `initial_ttl`, which
         defaults to one hour. A call counts at most once, and raises `OutcomeUnknown` if it may have counted.
         """
-        return run_blocking(increment(self._calls.using(exact_ttl=exact_ttl), key, by, limit, initial_ttl))
+        return run_blocking(
+            increment(self._calls.using(exact_ttl=exact_ttl).within(timeout), key, by, limit, initial_ttl)
+        )
 
     def queue(
         self,
@@ -180,47 +206,69 @@ class Repram:
             QueueCalls(self._calls.using(exact_ttl=exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
         )
 
-    def queues(self, prefix: str = "") -> List[QueueInfo]:
+    def queues(self, prefix: str = "", *, timeout: Optional[Duration] = None) -> List[QueueInfo]:
         """Returns the queues that have tasks."""
-        return run_blocking(list_queues(self._calls, prefix))
+        return run_blocking(list_queues(self._calls.within(timeout), prefix))
 
-    def delete(self, key: str, *, etag: Tag = "*", hold: Optional[bool] = None, force: bool = False) -> bool:
+    def delete(
+        self,
+        key: str,
+        *,
+        etag: Tag = "*",
+        hold: Optional[bool] = None,
+        force: bool = False,
+        timeout: Optional[Duration] = None,
+    ) -> bool:
         """
         Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
         several clients delete the same value, only one gets `True`.
         """
-        return run_blocking(self._calls.using(hold=hold, force=force).delete(key, tag_of(etag)))
+        return run_blocking(self._calls.using(hold=hold, force=force).within(timeout).delete(key, tag_of(etag)))
 
-    def get(self, key: str, *, quorum: Optional[bool] = None) -> Optional[str]:
+    def delete_many(
+        self, keys: Iterable[str], *, hold: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Dict[str, bool]:
+        """Like `delete` for each key, in few requests. Returns whether each key was deleted. Raises like `put_many`."""
+        return run_blocking(ManyDeletes(self._calls.using(hold=hold).within(timeout), keys).run())
+
+    def get(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> Optional[str]:
         """
         Returns the value as a string, or `None` if the key doesn't exist. Like the other reads, it sees every change
         that was confirmed before the call. With `quorum=False`, it returns one node's copy, which may be old.
         """
-        entry = run_blocking(self._calls.using(quorum=quorum).read(key))
+        entry = run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
         return None if entry is None else entry.text()
 
-    def get_json(self, key: str, *, quorum: Optional[bool] = None) -> Any:
-        entry = run_blocking(self._calls.using(quorum=quorum).read(key))
+    def get_json(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> Any:
+        entry = run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
         return None if entry is None else entry.json()
 
-    def get_bytes(self, key: str, *, quorum: Optional[bool] = None) -> Optional[bytes]:
-        entry = run_blocking(self._calls.using(quorum=quorum).read(key))
+    def get_bytes(
+        self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Optional[bytes]:
+        entry = run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
         return None if entry is None else entry.value
 
-    def get_entry(self, key: str, *, quorum: Optional[bool] = None) -> Optional[Entry]:
+    def get_entry(
+        self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Optional[Entry]:
         """Returns the value with its TTL and version."""
-        return run_blocking(self._calls.using(quorum=quorum).read(key))
+        return run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
 
-    def get_many(self, keys: Iterable[str], *, quorum: Optional[bool] = None) -> Dict[str, Entry]:
+    def get_many(
+        self, keys: Iterable[str], *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Dict[str, Entry]:
         """Reads many keys in few requests. The result follows the order of `keys`, and leaves out missing keys."""
-        return run_blocking(read_many(self._calls.using(quorum=quorum), keys))
+        return run_blocking(read_many(self._calls.using(quorum=quorum).within(timeout), keys))
 
-    def get_info(self, key: str, *, quorum: Optional[bool] = None) -> Optional[KeyInfo]:
+    def get_info(
+        self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
+    ) -> Optional[KeyInfo]:
         """Returns the size, TTL and version without transferring the value."""
-        return run_blocking(self._calls.using(quorum=quorum).info(key))
+        return run_blocking(self._calls.using(quorum=quorum).within(timeout).info(key))
 
-    def exists(self, key: str, *, quorum: Optional[bool] = None) -> bool:
-        return self.get_info(key, quorum=quorum) is not None
+    def exists(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> bool:
+        return self.get_info(key, quorum=quorum, timeout=timeout) is not None
 
     @overload
     def wait(
@@ -264,9 +312,18 @@ class Repram:
             keeper.abandon()
             raise
 
-    def keys(self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None) -> Iterator[str]:
+    def keys(
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
+    ) -> Iterator[str]:
         """Lists the keys that start with `prefix`, in byte order. With `after`, starts after that key."""
-        return iterate_blocking(key_names(self._calls.using(quorum=quorum), prefix, after))
+        return iterate_blocking(
+            key_names(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after)
+        )
 
     @overload
     def list(
@@ -276,20 +333,39 @@ class Repram:
         after: Optional[str] = None,
         quorum: Optional[bool] = None,
         values: Literal[False] = False,
+        timeout: Optional[Duration] = None,
     ) -> Iterator[KeyInfo]: ...
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: Literal[True]
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: Literal[True],
+        timeout: Optional[Duration] = None,
     ) -> Iterator[Entry]: ...
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: bool,
+        timeout: Optional[Duration] = None,
     ) -> Iterator[Union[KeyInfo, Entry]]: ...
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool = False
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: bool = False,
+        timeout: Optional[Duration] = None,
     ) -> Iterator[Union[KeyInfo, Entry]]:
         """Like `keys`, with the metadata of each key. With `values`, it yields entries."""
-        calls = self._calls.using(quorum=quorum)
+        calls = self._calls.using(quorum=quorum).within(timeout, per_request=True)
         if values:
             return iterate_blocking(key_entries(calls, prefix, after))
         return iterate_blocking(key_infos(calls, prefix, after))
@@ -344,10 +420,17 @@ class Repram:
         return self._claim(key, ttl, wait, value, exact_ttl)
 
     def locks(
-        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Iterator[LockInfo]:
         """Lists the locks whose keys start with `prefix`, sorted by key."""
-        return iterate_blocking(list_locks(self._calls.using(quorum=quorum), prefix, after))
+        return iterate_blocking(
+            list_locks(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after)
+        )
 
     def _claim(
         self, key: str, ttl: Optional[Duration], wait: Optional[Duration], value: object, exact_ttl: Optional[bool]
@@ -416,7 +499,7 @@ def connect(
       Over `http://`, a client with a token does so only with `True`. `False` keeps it to its URLs. Defaults to
       `REPRAM_DISCOVER`.
 
-    Each call can override `exact_ttl` and `quorum`.
+    Each call can override `exact_ttl` and `quorum`. Reads, writes and listings can also override `timeout`.
     """
     urls = nodes or variable("REPRAM_URL") or "http://localhost:8080"
     shown = (variable("REPRAM_CLIENT_TOKEN") if token is None else token).strip()

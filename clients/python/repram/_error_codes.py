@@ -59,6 +59,7 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "not_reachable": ErrorRule(None, happened="maybe", repeat="yes"),
     "unconfirmed": ErrorRule(None, happened="maybe", repeat="yes"),
     "tasks_not_added": ErrorRule(None, happened="partly", repeat="no"),
+    "keys_not_changed": ErrorRule(None, happened="partly", repeat="no"),
     "different_clusters": ErrorRule(None, happened="no", repeat="yes"),
     "timed_out": ErrorRule(None, happened="no", repeat="yes"),
     "task_not_found": ErrorRule(None, happened="no", repeat="no"),

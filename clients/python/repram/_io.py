@@ -243,6 +243,16 @@ class Limits:
     io: Io = _Blocking()
     gives_up: Optional[Callable[[], bool]] = None
     """Once this returns true, the attempt in flight times out, and no repeat follows."""
+    timeout: Optional[float] = None
+    """Replaces the client's timeout. Unlike `until`, it ends a call with an error that says what has happened."""
+    timeout_end: float = inf
+    """When `timeout` ends, if all requests of the call share it."""
+
+    def timeout_left(self) -> float:
+        return inf if self.timeout is None else min(self.timeout, self.timeout_end - now())
+
+    def before_timeout(self) -> Limits:
+        return self if self.timeout is None else self.before(now() + self.timeout_left())
 
     def before(self, end: float) -> Limits:
         return replace(self, until=min(self.until, end))

@@ -56,23 +56,29 @@ class Line:
 
     async def enter(self, limits: Limits, check: Callable[[], None] = lambda: None) -> None:
         """Raises if the limits or `check` do. Otherwise the caller must call `leave`."""
+        turn = self.join(limits)
+        try:
+            await wait_for_turn(turn, limits, check)
+        except BaseException:
+            self.withdraw(turn)
+            raise
+
+    def join(self, limits: Limits) -> Any:
+        """Takes a place without waiting. Returns the future that wakes the call, or `None` if it may run now."""
         with self._lock:
             if self._free > 0:
                 self._free -= 1
-                return
+                return None
             turn = limits.io.turn()
             self._waiting.append((now(), turn))
-        try:
-            while not turn.done():
-                limits.check()
-                check()
-                await limits.io.wait_for(turn, limits.until - now())
-        except BaseException:
-            with self._lock:
-                is_ours = not turn.cancel()
-            if is_ours:
-                self.leave()
-            raise
+            return turn
+
+    def withdraw(self, turn: Any) -> None:
+        """Gives up a place from `join`, whether or not its turn has come."""
+        with self._lock:
+            is_ours = turn is None or not turn.cancel()
+        if is_ours:
+            self.leave()
 
     def leave(self) -> None:
         with self._lock:
@@ -82,6 +88,14 @@ class Line:
                     turn.set_result(None)
                     return
             self._free = min(self._free + 1, self._size)
+
+
+async def wait_for_turn(turn: Any, limits: Limits, check: Callable[[], None]) -> None:
+    """`turn` comes from `Line.join`. A call with its own timeout wakes when that ends, so that `check` can raise."""
+    while turn is not None and not turn.done():
+        limits.check()
+        check()
+        await limits.io.wait_for(turn, min(limits.until, limits.timeout_end) - now())
 
 
 class Claimants:

@@ -18,7 +18,7 @@ from typing import Callable, Collection, Dict, Iterable, List, Optional, Sequenc
 from ._arguments import DATA, base_url
 from ._clock import now
 from ._deadlines import Deadlines
-from ._errors import BadUsage, ClientError, NotReachable, Refused, TimeUp, is_passing, with_code
+from ._errors import BadUsage, ClientError, Ended, NotReachable, Refused, TimeUp, is_passing, with_code
 from ._failures import refusal, too_old, unknown_call, unreachable
 from ._http import Connection
 from ._identities import Identities
@@ -205,7 +205,11 @@ class Nodes:
 
     async def find_spare(self, failed: Collection[str], limits: Limits) -> Optional[str]:
         """Returns a learned member that responds. The caller has tried all of `urls`."""
-        return await self._find_member(self._spares(failed), limits)
+        try:
+            return await self._find_member(self._spares(failed), limits.before_timeout())
+        except Ended:
+            limits.check()
+            return None
 
     async def _find_member(self, urls: List[str], limits: Limits) -> Optional[str]:
         """Returns one of these nodes that names our cluster and enclave. Concurrent calls share a search."""
@@ -275,7 +279,7 @@ class Nodes:
         Raises if no cluster has a majority. If no node answers soon, this returns without a choice. The call then
         checks the nodes in turn, and `vet` chooses.
         """
-        await self._choose(limits, now() + min(self.timeout / 2, _READY))
+        await self._choose(limits, now() + min((limits.timeout or self.timeout) / 2, _READY))
         first = self.urls[0]
         if self.liveness[first].is_cut_off and (better := await self.better_than(first, limits)):
             self._prefer(better)
@@ -323,7 +327,7 @@ class Nodes:
             search = self._search = _Search(others, self._is_with_majority, self._searched, spares)
         if ago < _DOUBT:
             return None
-        await limits.io.wait(search.ended, min(search.until, limits.until) - now())
+        await limits.io.wait(search.ended, min(search.until, limits.before_timeout().until) - now())
         if search.found is None:
             self.was_no_better()
         # A shared search may have been started because of another node, or for a call that isn't local.
@@ -419,9 +423,15 @@ class Nodes:
         if is_unclear and self.can_fail_over and not self.is_closed and node and node.heard_at < attempt.began:
             node.suspect()
 
+    def timeout_for(self, limits: Limits, spent: float = 0) -> float:
+        """Returns the seconds that a request may take from now, including its retries."""
+        if limits.timeout is None:
+            return max(self.timeout - spent, min(self.timeout, _LEAST_LEFT))
+        return max(min(limits.timeout - spent, limits.timeout_left()), min(limits.timeout / 4, _LEAST_LEFT))
+
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
         """Runs a call on the first node that can answer it. `Retries` decides which nodes get it, and how often."""
-        end = call.clock.now() + max(self.timeout - call.spent, min(self.timeout, _LEAST_LEFT))
+        end = call.clock.now() + self.timeout_for(call.limits, call.spent)
         if not self.identities.is_chosen:
             await self.choose_cluster(call.limits)
         preferred = self.urls_for(call.is_local)[0]

@@ -135,6 +135,8 @@ class Call:
     is_once: bool = False
     """The call ends once it has been sent, because the caller has its own way to go on."""
     earlier: Optional[EarlierAttempt] = None
+    list_id: str = ""
+    """Replaces the client's own request ids, so that a list of changes and the repeats of its keys share one id."""
     spent: float = 0
     """The seconds of the timeout that earlier requests have used for this call."""
     deadline: Optional[Deadline] = None
@@ -172,7 +174,7 @@ class Call:
 
     @property
     def has_deadline(self) -> bool:
-        return self.method in ("PUT", "DELETE") or (self.method == "POST" and self.feature != "")
+        return self.method in ("PUT", "DELETE") or (self.method == "POST" and bool(self.feature or self.changes))
 
     @property
     def kind(self) -> Kind:

@@ -37,6 +37,11 @@ class RequestId:
         self._key.open.discard(self._serial)
 
 
+def list_id(name: str) -> RequestId:
+    """A list counts as the only call of a new client. Nodes keep results per key, so all its keys can share the id."""
+    return RequestId(name, _Key(0))
+
+
 class _Client:
     def __init__(self) -> None:
         self._id = secrets.token_urlsafe(12)

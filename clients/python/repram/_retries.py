@@ -31,7 +31,7 @@ from ._io import POLL, Limits
 from ._liveness import Livenesses, Unresponsive
 from ._members import Members
 from ._request import Answer, Attempt, Call, with_parameter
-from ._request_ids import RequestId, RequestIds
+from ._request_ids import RequestId, RequestIds, list_id
 from ._retry_policy import AfterFault, BeforeAttempt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
 from ._unconfirmed import UnconfirmedWrites
 
@@ -56,6 +56,7 @@ class Sender(Protocol):
     served_by: Optional[str]
 
     def urls_for(self, is_local: bool) -> Tuple[str, ...]: ...
+    def timeout_for(self, limits: Limits) -> float: ...
     def attempt(self, url: str, call: Call, end: float, stays: bool) -> Attempt: ...
     def avoid(self, url: str) -> None: ...
     async def denied_by(self, url: str, limits: Limits) -> None: ...
@@ -107,7 +108,7 @@ class Retries:
         self._was_denied = False
         self._rereads = 0
         # Whether an attempt of this plain write may be stored without a quorum.
-        self._is_unconfirmed = False
+        self._is_unconfirmed = bool(call.stores and call.earlier)
         # Whether it has missed a deadline that wasn't a guess. A node may have stored it by then.
         self._has_overrun = False
         # A missed deadline shows how long an attempt takes on this line.
@@ -118,7 +119,7 @@ class Retries:
         self._id: Optional[RequestId] = None
         # The error and the deadline of the first attempt in doubt.
         self._doubt_error = call.earlier.error if call.earlier else None
-        self._doubt_deadline: Optional[Deadline] = None
+        self._doubt_deadline: Optional[Deadline] = call.earlier.deadline if call.earlier else None
         # That attempt's `add_age`.
         self._add_age = call.earlier.age if call.earlier and call.has_generated_id else None
 
@@ -144,7 +145,7 @@ class Retries:
         if call.earlier and (deadline := call.earlier.deadline) and not call.is_guarded:
             await call.limits.pause(deadline.end - now())
             self._nodes.deadlines.waited_out(deadline)
-            self.end = call.clock.now() + self._nodes.timeout
+            self.end = call.clock.now() + self._nodes.timeout_for(call.limits)
 
     async def _try_nodes(self) -> Tuple[str, Answer]:
         call, queue = self._call, self._queue
@@ -191,7 +192,7 @@ class Retries:
         if pause < STALE_ANSWER or self._kind != "read" or call.feature or self._rereads == _MAX_REREADS:
             return False
         self._rereads += 1
-        call.held_until, self.end = 0, call.clock.now() + self._nodes.timeout
+        call.held_until, self.end = 0, call.clock.now() + (call.limits.timeout or self._nodes.timeout)
         self._queue.insert(0, (0, url))
         return True
 
@@ -209,7 +210,7 @@ class Retries:
         if step == "skip":
             return None
         if step == "send-with-id":
-            self._id = self._id or nodes.request_ids.open(call.changes)
+            self._id = self._id or (list_id(call.list_id) if call.list_id else nodes.request_ids.open(call.changes))
             attempt.request_id = self._id.text(self._doubt_deadline and self._doubt_deadline.from_ms)
         attempt.sent_at = now()
         answer = await (self._send_plain(url, attempt) if call.stores else nodes.send(url, call, attempt))
@@ -384,5 +385,6 @@ class Retries:
             joined._is_silence = any(isinstance(error, NotReachable) and error._is_silence for error in errors)
             return joined
         if isinstance(said[0], Busy) and said[0].retry_after < inf:
-            said[0].args = (f"{said[0]}; cannot retry within the {self._nodes.timeout:g} s timeout",)
+            timeout = self._call.limits.timeout or self._nodes.timeout
+            said[0].args = (f"{said[0]}; cannot retry within the {timeout:g} s timeout",)
         return said[0]

@@ -5,18 +5,24 @@ import { accept, refuse } from '../../runtime/text.js';
 import { type Condition, holdMark, IF_ABSENT } from '../../wire/conditional-change.js';
 import { isClientKey, isJsonObject, type JsonObject } from '../../wire/fields.js';
 import { listIn } from './json-lists.js';
-import { type Checked, readTtl, TTL_RULES } from './ttls.js';
-import { type ChangeRequest, VALUE_CALLS } from './value-calls.js';
+import { type Checked, readTtl } from './ttls.js';
+import { CACHE_PUT, type ChangeRequest, VALUE_CALLS } from './value-calls.js';
 import { NO_VALUE } from './value-changes.js';
-import { INVALID_KEY } from './value-checks.js';
+import { INVALID_KEY, ttlRuleOf } from './value-checks.js';
 
 export const MAX_LIST_CHANGES = 1000;
 export const MAX_LIST_BYTES: number = 1024 * 1024;
 
-const INVALID_BODY: string = `Invalid body: expected JSON such as {"changes":[{"create":"a","value":"text"},{"delete":"b"}]}, with at most ${MAX_LIST_CHANGES} changes`;
+const INVALID_BODY: string = `Invalid body: expected JSON such as {"changes":[{"put":"a","value":"text"},{"delete":"b"}]}, with at most ${MAX_LIST_CHANGES} changes`;
 
 /** Other fields are errors, because a misspelled `if_match` would make a delete unconditional. */
-const FIELDS = { create: ['create', 'value', 'value_base64', 'ttl', 'hold'], delete: ['delete', 'if_match', 'hold'] };
+const FIELDS = {
+  put: ['put', 'value', 'value_base64', 'ttl', 'cache'],
+  create: ['create', 'value', 'value_base64', 'ttl', 'hold'],
+  delete: ['delete', 'if_match', 'hold'],
+};
+const KINDS = ['put', 'create', 'delete'] as const;
+const INVALID_CHANGE: string = `Invalid change: expected either ${KINDS.map((kind) => FIELDS[kind].join(', ')).join(' or ')}`;
 
 export type ListedChange = Pick<ChangeRequest, 'call' | 'key' | 'value' | 'ttl' | 'condition'>;
 
@@ -34,14 +40,15 @@ export function changesIn(body: Uint8Array, range: TtlRange): Checked<readonly L
 }
 
 function changeIn(item: JsonObject, range: TtlRange): Checked<ListedChange> {
-  const kind = 'create' in item ? 'create' : 'delete';
+  const kind = KINDS.find((name) => name in item);
+  if (kind === undefined || Object.keys(item).some((name) => !FIELDS[kind].includes(name)))
+    return refuse(INVALID_CHANGE);
   const { [kind]: key, hold } = item;
-  if (!(kind in item) || Object.keys(item).some((name) => !FIELDS[kind].includes(name)))
-    return refuse(`Invalid change: expected either ${FIELDS.create.join(', ')} or ${FIELDS.delete.join(', ')}`);
   if (!isClientKey(key)) return refuse(INVALID_KEY);
   if (hold !== undefined && typeof hold !== 'boolean') return refuse('Invalid hold: expected true or false');
   const marks = hold === undefined ? {} : holdMark(hold);
-  return kind === 'create' ? createIn(key, item, marks, range) : deleteIn(key, item, marks);
+  if (kind === 'delete') return deleteIn(key, item, marks);
+  return writeIn(key, item, kind === 'create' ? { ...IF_ABSENT, ...marks } : undefined, range);
 }
 
 function deleteIn(key: string, { if_match: tags }: JsonObject, marks: Condition): Checked<ListedChange> {
@@ -50,14 +57,20 @@ function deleteIn(key: string, { if_match: tags }: JsonObject, marks: Condition)
   return accept({ call: VALUE_CALLS.delete, key, value: NO_VALUE, ttl: 0, condition: { ...match.value, ...marks } });
 }
 
-function createIn(key: string, item: JsonObject, marks: Condition, range: TtlRange): Checked<ListedChange> {
-  const { ttl = '' } = item;
+function writeIn(
+  key: string,
+  item: JsonObject,
+  condition: Condition | undefined,
+  range: TtlRange,
+): Checked<ListedChange> {
+  const { ttl = '', cache = false } = item;
   const value = bytesIn(item);
   if (value === undefined) return refuse('Invalid value: expected either text in value, or padded value_base64');
   if (typeof ttl !== 'string' && typeof ttl !== 'number') return refuse('Invalid ttl: expected a string or a number');
-  const seconds = readTtl(TTL_RULES.conditional, range, String(ttl), '');
+  if (typeof cache !== 'boolean') return refuse('Invalid cache: expected true or false');
+  const seconds = readTtl(ttlRuleOf(condition), range, String(ttl), '');
   if (!seconds.ok) return seconds;
-  return accept({ call: VALUE_CALLS.put, key, value, ttl: seconds.value, condition: { ...IF_ABSENT, ...marks } });
+  return accept({ call: cache ? CACHE_PUT : VALUE_CALLS.put, key, value, ttl: seconds.value, condition });
 }
 
 function bytesIn({ value, value_base64: base64 }: JsonObject): Uint8Array | undefined {

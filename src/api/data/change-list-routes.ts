@@ -1,10 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
 import type { Scope } from '../../config/scope.js';
-import type { Attempt } from '../../network/http/attempts.js';
+import { type Attempt, mayFailOverIn } from '../../network/http/attempts.js';
 import { answerToChange, type ChangeAnswer, refusedChange } from '../../network/http/conditions.js';
 import { isMissed, timeHeaders } from '../../network/http/deadlines.js';
-import { reply, replyJson, replyMethodNotAllowed, replyRemoved } from '../../network/http/replies.js';
+import { markCutOff, reply, replyJson, replyMethodNotAllowed, replyRemoved } from '../../network/http/replies.js';
 import type { RequestTarget } from '../../network/http/request-target.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { factsOf, isoTime } from '../../store/entry-facts.js';
@@ -18,7 +18,7 @@ const LIMITED = refusedChange('rate_limited', 'Rate limit exceeded');
 
 type ListParts = RouteParts & { readonly data: DataRoutes };
 
-/** Handles `POST /v1/change`, which creates and deletes many keys. Each key is limited and counted like a single call. */
+/** Handles `POST /v1/change`, which changes many keys. Each key is limited and counted like a single call. */
 export class ChangeListRoutes {
   readonly names = 'key';
   readonly #parts: ListParts;
@@ -29,7 +29,7 @@ export class ChangeListRoutes {
 
   async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
-    const attempt = attemptOf(req.headers, query);
+    const attempt = { ...attemptOf(req.headers, query), mayFailOver: mayFailOverIn(query) };
     return this.#parts.writes.during(() => this.#answer(req, res, attempt, scope));
   }
 
@@ -46,6 +46,8 @@ export class ChangeListRoutes {
       return reply(res, status, body, headers);
     }
     const results = await this.#run(changes, attempt, admission.addressOf(req));
+    // A write may have waited for its quorum until the node found that it is cut off.
+    markCutOff(res, core.tree.sendsClientsAway);
     replyJson(res, 200, { results }, attempt.deadline ? timeHeaders(core) : []);
   }
 
@@ -57,7 +59,7 @@ export class ChangeListRoutes {
     let open = changes.length;
     return new Promise((resolve, reject) => {
       const end = (answer: ChangeAnswer, written: Entry | undefined, at: number): void => {
-        counts.count(changes[at]?.call, answer.status, startedMs);
+        counts.count(changes[at]?.call, answer.status, startedMs, answer.outcome);
         if (answer.status === 500) reject(answer.error);
         results[at] = this.#resultOf(answer, written);
         if (--open === 0) resolve(results);
@@ -71,10 +73,11 @@ export class ChangeListRoutes {
     });
   }
 
-  #resultOf({ status, code, text }: ChangeAnswer, written: Entry | undefined): object {
+  #resultOf({ status, code, text, decided, weakness }: ChangeAnswer, written: Entry | undefined): object {
     if (written === undefined) return status < 300 ? { status } : { status, code, error: Buffer.from(text).toString() };
     const { clock } = this.#parts.core;
     const created = isoTime(clock.wallAt(written.createdMs));
-    return { status, ...factsOf(written, clock.nowMs()), created_at: created, fence: written.version.ms };
+    const facts = factsOf(written, clock.nowMs());
+    return { status, ...facts, created_at: created, fence: decided?.version.ms, weak: weakness };
   }
 }

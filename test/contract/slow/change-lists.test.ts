@@ -48,8 +48,29 @@ describe('the route', () => {
     expect(await resultsOf([])).toEqual([]);
   });
 
+  test('puts replace values, and spare locks', async () => {
+    await node.client.put('p/old', 'x');
+    await using _ = await node.client.claim('p/held');
+    const results = await resultsOf([
+      { put: 'p/old', value: 'new', ttl: 'exact:7' },
+      { put: 'p/cached', value_base64: '/w==', cache: true },
+      { put: 'p/held', value: '' },
+    ]);
+    const entry = await node.client.getEntry('p/old');
+    expect(results).toMatchObject([
+      { status: 201, original_ttl: 7, etag: entry?.version },
+      { status: 201 },
+      { status: 409, code: 'key_is_lock' },
+    ]);
+    expect(entry?.text()).toBe('new');
+    expect(results[0]).not.toHaveProperty('fence');
+  });
+
   test.each([
     null,
+    { put: 'k' },
+    { put: 'k', value: '', hold: false },
+    { put: 'k', value: '', cache: 'yes' },
     { delete: '' },
     { delete: 'first' },
     { delete: 'k', etag: '"1"' },
