@@ -91,7 +91,7 @@ export const MAX_WAIT_SECONDS = 300;
 
 export const DATA_PREFIX = '/v1/data/';
 
-/** Creates and deletes many keys. */
+/** Puts, creates and deletes many keys. */
 export const CHANGE_PATH = '/v1/change';
 
 export const LOCKS_PATH = '/v1/locks';

@@ -198,7 +198,6 @@ class Timeouts(Case):
             for number, own in enumerate(clients):
                 seconds = await asyncio.gather(*map(seconds_to_fail, calls_of(own, f"timeouts/{number}")))
                 self.assertLess(max(seconds), 10, seconds)
-                print(number, [round(s, 1) for s in seconds], file=open("/tmp/many-times","a"))  # TEMP
             offline = connect(URLS[0], quorum=False)
             self.addCleanup(offline.close)
             written = offline.put_many(values_under("offline", 2))

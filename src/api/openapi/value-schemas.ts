@@ -20,12 +20,22 @@ const keyValue = entryFacts.extend({
 
 const hold = z.boolean().optional().describe('As for a single key.');
 
+const value = z.string().optional().describe('The value as text. Give either this or `value_base64`.');
+const ttl = z.union([z.string(), z.number()]).optional();
+
 const change = z.union([
   z.strictObject({
-    create: z.string().min(1).describe('The key, which must have no value.'),
-    value: z.string().optional().describe('The value as text. Give either this or `value_base64`.'),
+    put: z.string().min(1).describe('The key.'),
+    value,
     value_base64: z.string().optional(),
-    ttl: z.union([z.string(), z.number()]).optional().describe('As for a conditional write.'),
+    ttl: ttl.describe('As for a plain write.'),
+    cache: z.boolean().optional().describe('As for a single key.'),
+  }),
+  z.strictObject({
+    create: z.string().min(1).describe('The key, which must have no value.'),
+    value,
+    value_base64: z.string().optional(),
+    ttl: ttl.describe('As for a conditional write.'),
     hold,
   }),
   z.strictObject({
@@ -36,11 +46,14 @@ const change = z.union([
 ]);
 
 const changeResult = entryFacts.partial().extend({
-  status: whole.describe('The status that a single `PUT` or `DELETE` would get. A 201 also describes the new value.'),
+  status: whole.describe(
+    'The status that a single `PUT` or `DELETE` would get. A 201 or 202 also describes the new value.',
+  ),
   code: z.string().optional(),
   error: z.string().optional(),
   created_at: time.optional(),
   fence: whole.optional(),
+  weak: z.string().optional().describe('For a 202: why the node can’t promise confirmed writes.'),
 });
 
 export const VALUE_SCHEMAS = {

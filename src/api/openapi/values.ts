@@ -217,9 +217,9 @@ const READ_VALUES: ApiOperation = {
 
 const CHANGE_VALUES: ApiOperation = {
   operationId: 'changeValues',
-  summary: 'Create and delete many keys',
+  summary: 'Put, create and delete many keys',
   description: 'Each key succeeds or fails by itself, and counts against the rate limit.',
-  parameters: ATTEMPT,
+  parameters: [...ATTEMPT, query('failover', 'As for a single plain write. It applies to each `put`.', FLAG)],
   requestBody: jsonBody('ChangeRequest', {
     changes: [{ create: 'notes/3', value: 'hello', ttl: '10m' }, { delete: 'notes/2' }],
   }),
