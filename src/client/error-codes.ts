@@ -96,6 +96,7 @@ const TABLE = {
   unconfirmed: { happened: 'maybe', repeat: 'yes' },
   /** Some tasks of a list weren't queued. The error has the result of each. */
   tasks_not_added: { happened: 'partly', repeat: 'no' },
+  /** Some keys of a call on many keys failed. The error says what became of each. */
   keys_not_changed: { happened: 'partly', repeat: 'no' },
   /** The client's URLs lead to different clusters, and none has most of them. */
   different_clusters: { happened: 'no', repeat: 'yes' },
