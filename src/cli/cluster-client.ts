@@ -33,6 +33,8 @@ export interface ClientSettings {
   readonly isLasting?: boolean;
   /** Defaults to `REPRAM_DISCOVER`. */
   readonly discover?: boolean;
+  /** Gets all of the client's warnings. By default, only those about unreachable nodes are printed. */
+  readonly onWarning?: (text: string) => void;
 }
 
 /** Creates one client that fails over between all configured nodes. */
@@ -43,6 +45,7 @@ export async function clusterClient(
     secret = secretsOf(given),
     isLasting = false,
     discover = discoverIn(variableText(given.env, DISCOVER_VARIABLE)),
+    onWarning,
   }: ClientSettings = {},
 ): Promise<Client> {
   const io: ClientIo & HttpOptions = trustOf(given, flags)
@@ -54,7 +57,7 @@ export async function clusterClient(
   const quorum = flags.consistency && flags.consistency === 'quorum';
   const { exactTtl, name } = flags;
   const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, quorum, exactTtl, name, discover };
-  return io.connect(urls, options, exchangeOver(io.request, token));
+  return io.connect(urls, { ...options, ...(onWarning && { onWarning }) }, exchangeOver(io.request, token));
 }
 
 /** Like `clusterClient`, for a command that reads. It warns if it gets the own copy of a node that is cut off. */

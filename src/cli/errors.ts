@@ -38,8 +38,8 @@ export const EXIT_MEANINGS: Readonly<Record<number, string>> = {
   69: "The node can't start yet, the port or data directory is in use, or the only root list has expired",
   75: 'The node stopped with values that no other node is known to have, or "mcp" has lost notes',
   78: 'Invalid configuration',
-  126: `"claim" or "work" can't run the command. If it runs, "claim" passes on its exit code`,
-  127: `"claim" or "work" can't find the command`,
+  126: `"claim", "keep" or "work" can't run the command. If it runs, "claim" and "keep" pass on its exit code`,
+  127: `"claim", "keep" or "work" can't find the command`,
   129: 'Killed by SIGHUP, sent twice or during startup',
   130: 'Killed by SIGINT, sent twice or during startup',
   143: 'Killed by SIGTERM, sent twice or during startup',
@@ -174,7 +174,10 @@ const FLAG_ADVICE: Readonly<Partial<Record<ErrorCode, readonly [commands: readon
     ['get', 'exists', 'wait', 'ls', 'locks', 'du', 'export'],
     "to read one node's own copy, which may be outdated, pass --consistency one",
   ],
-  ttl_too_long: [['put', 'increment', 'queue', 'import'], 'to let the node shorten the TTL, pass --no-exact-ttl'],
+  ttl_too_long: [
+    ['put', 'keep', 'increment', 'queue', 'import'],
+    'to let the node shorten the TTL, pass --no-exact-ttl',
+  ],
 };
 
 /** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */

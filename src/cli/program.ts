@@ -5,7 +5,7 @@ import { quoted } from '../runtime/text.js';
 import { VERSION } from '../runtime/version.js';
 import { checkEncoding } from './argument-encoding.js';
 import { asksForVersion, checkDashedWords } from './dashed-words.js';
-import { EXIT, reportError, usageError } from './errors.js';
+import { DASH_ADVICE, EXIT, reportError, usageError } from './errors.js';
 import { commandNamed, nodeOptionsOf } from './help/help.js';
 import { HELP_LAYOUT } from './help/help-layout.js';
 import { type CliIo, type Finish, lazyActions, say } from './io.js';
@@ -62,18 +62,22 @@ function namingStart(program: Command, args: readonly string[]): readonly string
 }
 
 /**
- * Adds the `--` before the command that `claim` or `work` runs, so that the command keeps its flags. Commander's
- * `passThroughOptions` would also pass on our own options after the key or queue.
+ * Adds the `--` before the command that `claim`, `keep` or `work` runs, so that the command keeps its flags.
+ * Commander's `passThroughOptions` would also pass on our own options after the key or queue.
  */
 function separatingCommand({ commands }: Command, args: readonly string[]): readonly string[] {
   const runner = commands.find((known) => known.name() === args[0]);
-  if (runner?.registeredArguments[1]?.name() !== 'command') return args;
+  const ownOperands = runner?.registeredArguments.findIndex((argument) => argument.name() === 'command') ?? -1;
+  if (runner === undefined || ownOperands < 1) return args;
   let [at, operands] = [1, 0];
   for (; ; at++) {
     const word = args[at];
+    // `keep KEY -- ./server` would store the command's name instead of running it.
+    if (word === '--' && operands > 0 && operands < ownOperands)
+      throw usageError(`missing ${runner.registeredArguments[operands]?.name()} before --; ${DASH_ADVICE}`);
     if (word === undefined || word === '--') return args;
     if (runner.options.some(({ short, long, required }) => required && [short, long].includes(word))) at++;
-    else if (!/^-\D/.test(word) && ++operands === 2) break;
+    else if (!/^-\D/.test(word) && ++operands > ownOperands) break;
   }
   const [ours, theirs] = [args.slice(0, at), args.slice(at)];
   const unclear = runner.options.find(({ long }) => theirs.some((word) => word.split('=')[0] === long));

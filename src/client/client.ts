@@ -224,7 +224,14 @@ export class Client extends Reader implements Repram {
     const kept: Kept = {
       key,
       body: () => this.#values.encode(key, typeof value === 'function' ? value() : value),
-      put: async (body, limits) => (await this.#puts.write({ ...put, ...limits }, body)).ttl,
+      put: (body, limits) => this.#puts.write({ ...put, ...limits }, body),
+      delete: (lastVersion, ending) => {
+        this.#waits.checkCall('end', ending, ['signal']);
+        // Our own version is never a lock, so the delete needn't wait for a block.
+        const call = { key, signal: ending.signal, isData: true };
+        const remove = async () => this.#changes.delete({ ...call, condition: await lastVersion() });
+        return this.#order.run('delete', key, call.signal, remove);
+      },
       abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(put.ttl)),
       granted: (given) => this.#ttlWarnings.check('value', key, asked.ttl, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),

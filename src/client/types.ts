@@ -295,6 +295,8 @@ export interface Presence {
   readonly ttl: number;
   /** Stops renewing the value, so that it expires. */
   stop(): void;
+  /** Stops renewing the value and deletes it. Returns false if it is gone, or if a later write has replaced it. */
+  end(options?: CallOptions): Promise<boolean>;
   /** Supports `using`. */
   [Symbol.dispose](): void;
 }

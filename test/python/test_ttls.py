@@ -2,11 +2,13 @@
 
 import asyncio
 import itertools
+import threading
 import unittest
 from unittest import mock
 
 import repram
 from repram import connect, connect_async
+from repram._calls import Calls
 from support import URLS, served, stand_in
 
 
@@ -63,6 +65,33 @@ class Presences(unittest.IsolatedAsyncioTestCase):
                 while (entry.json(), entry.ttl) != (2, 1):
                     entry = client.wait("present", after=entry)
         self.assertEqual(sum("cannot renew 'present'" in line and "why" in line for line in logs.output), 1)
+
+    def test_end_deletes_only_its_own_version(self):
+        with connect(URLS[0]) as client:
+            presence = client.keep("ended", "same")
+            self.assertEqual([presence.end(), client.get("ended"), presence.end()], [True, None, False])
+            presence = client.keep("ended", "same")
+            client.put("ended", "same")
+            self.assertEqual([presence.end(), client.get("ended")], [False, "same"])
+
+    async def test_end_waits_for_the_renewal_in_flight_and_precedes_later_writes(self):
+        stored, put = threading.Event(), Calls.put
+
+        async def answered_late(calls, *arguments, **options):
+            written = await put(calls, *arguments, **options)
+            stored.set()
+            while not keeper._is_ending:
+                await calls.open.pause(0.01)
+            return written
+
+        async with connect_async(URLS[0]) as client:
+            presence = await client.keep("async ended", 1, ttl=3)
+            keeper = presence._keeper
+            with mock.patch.object(Calls, "put", answered_late):
+                self.assertTrue(await asyncio.to_thread(stored.wait, 30))
+            ended, _ = await asyncio.gather(presence.end(), client.put("async ended", "later"))
+            self.assertTrue(await asyncio.to_thread(keeper._finished.wait, 10))
+            self.assertEqual([ended, await client.get("async ended")], [True, "later"])
 
     def test_falls_back_to_the_minimum_ttl_of_an_upstream_node(self):
         upstream = stand_in(lambda method, _: (201 if method == "PUT" else 200, {"X-Original-TTL": 300}, ""))

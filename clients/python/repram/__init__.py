@@ -39,7 +39,7 @@ from ._errors import (
     Unconfirmed,
     WrongSecret,
 )
-from ._keep import Presence
+from ._keep import AsyncPresence, Presence
 from ._many import KeysNotChanged
 from ._outcomes import TaskResult, TaskStatus
 from ._queues import AsyncQueue, Queue
@@ -62,12 +62,12 @@ from ._task_lists import TasksNotAdded
 from ._tasks import AsyncTask, ListedTask, SetAsideTask, Task
 
 __all__ = [
-    "Added", "AsyncClaim", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change", "Claim", "ClaimLost",
-    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "KeysNotChanged",
-    "ListedTask", "LockInfo", "NewTask", "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown",
-    "Presence", "Queue", "QueueInfo", "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task",
-    "TaskResult", "TaskStatus", "TasksNotAdded", "TooLarge", "Unconfirmed", "Updated", "Written", "WrongSecret",
-    "connect", "connect_async",
+    "Added", "AsyncClaim", "AsyncPresence", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change",
+    "Claim", "ClaimLost", "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full",
+    "KeyInfo", "KeysNotChanged", "ListedTask", "LockInfo", "NewTask", "NoSuchTask", "NotEncrypted", "NotReachable",
+    "NotReadable", "OutcomeUnknown", "Presence", "Queue", "QueueInfo", "QueueStats", "Refused", "Repram",
+    "SecretNeeded", "SetAsideTask", "Tag", "Task", "TaskResult", "TaskStatus", "TasksNotAdded", "TooLarge",
+    "Unconfirmed", "Updated", "Written", "WrongSecret", "connect", "connect_async",
 ]  # fmt: skip
 
 # Tracebacks and pickles name an error by its public path.

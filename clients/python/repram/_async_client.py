@@ -29,7 +29,7 @@ from ._claims import AsyncClaim, acquire, lease_for
 from ._client import Repram, connect
 from ._counters import increment
 from ._io import Asyncio, in_thread
-from ._keep import Keeper, Presence
+from ._keep import AsyncPresence, Keeper
 from ._listing import key_entries, key_infos, key_names
 from ._locks import list_locks
 from ._many import ManyDeletes, ManyPuts
@@ -263,11 +263,11 @@ class AsyncRepram:
         *,
         exact_ttl: Optional[bool] = None,
         quorum: Optional[bool] = None,
-    ) -> Presence:
+    ) -> AsyncPresence:
         """If `value` is a function, it runs in the event loop, and may be a coroutine function."""
         keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
-            return await self._calls.in_order("write", key, lambda _: keeper.begin())
+            return await self._calls.in_order("write", key, lambda _: keeper.begin(AsyncPresence))
         except BaseException:
             keeper.abandon()
             raise

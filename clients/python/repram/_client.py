@@ -307,7 +307,7 @@ class Repram:
         """
         keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
-            return run_blocking(keeper.begin())
+            return run_blocking(keeper.begin(Presence))
         except BaseException:
             keeper.abandon()
             raise

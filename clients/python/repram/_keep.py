@@ -7,19 +7,21 @@ import logging
 from concurrent.futures import TimeoutError as FutureTimeout
 from contextlib import suppress
 from functools import partial
-from typing import Optional
+from typing import Callable, Optional, TypeVar
 
 from ._arguments import Duration, body_of, lifetime, path_of
 from ._calls import Calls
 from ._clock import now
 from ._doubt import unconfirmed_if
 from ._errors import ClientError, Ended, Unconfirmed, may_pass_soon
-from ._io import TICK, Asyncio, Limits, run_blocking
+from ._io import POLL, TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 from ._waiting import PAUSE, until_contact
 
 # The default TTL in seconds. It matches the default minimum TTL of a node.
 _DEFAULT_TTL = 300
+
+_P = TypeVar("_P", bound="_Presence")
 
 
 class Keeper(Renewal):
@@ -35,16 +37,19 @@ class Keeper(Renewal):
         self._value = value
         self._asked = lifetime(ttl)
         self._is_writing = False
+        self._is_ending = False
+        # The version of the last successful write.
+        self._version = ""
         # Whether a failed write may have taken effect.
         self._may_be_stored = False
         self._period = 0.0
         self._loop = asyncio.get_running_loop() if isinstance(calls.open.io, Asyncio) else None
 
-    async def begin(self) -> Presence:
+    async def begin(self, kind: Callable[[Keeper], _P]) -> _P:
         """Writes the value and starts renewing it. After any exception, the caller must call `abandon`."""
         with unconfirmed_if(lambda: self._may_be_stored, self._key):
             await self._write_first()
-        presence = Presence(self)
+        presence = kind(self)
         self.start(presence, now() + self._period)
         self._calls.open.check()
         return presence
@@ -72,9 +77,11 @@ class Keeper(Renewal):
         try:
             body = self._next_body()
             self._is_writing = True
-            run_blocking(self._write(body, Limits(self.over), self._period))
+            # `end` sets and reads the two flags in the opposite order, so it can't miss a write.
+            if not self._is_ending:
+                run_blocking(self._write(body, Limits(self.over), self._period))
         except Exception as error:
-            if not self.over.is_set():
+            if not (self._is_ending or self.over.is_set()):
                 self._report(Unconfirmed("no node responded in time") if isinstance(error, Ended) else error)
             return began + self._period / ATTEMPTS
         finally:
@@ -87,6 +94,28 @@ class Keeper(Renewal):
         # The write reports its own end only later, and the caller may delete the key right now.
         if self._is_writing:
             self._calls.nodes.unconfirmed.add(self._key, self.ttl)
+
+    async def end(self) -> bool:
+        """Lets the write in flight finish first, because only its answer has its version."""
+        if self.is_inherited:
+            return False
+        self._is_ending = True
+        # Our own version is never a lock, so the delete needn't wait for a block.
+        calls = self._calls.using(hold=False)
+        until = now() + calls.nodes.timeout
+        try:
+            while self._is_writing and now() < until:
+                await calls.open.pause(POLL)
+        finally:
+            self.stop()
+        return await calls.limited(calls.delete, self._key, self._version)
+
+    async def end_in_order(self) -> bool:
+        """Like `end`, but the client's later writes to the key wait for it."""
+        try:
+            return await self._calls.in_order("delete", self._key, lambda _: self.end())
+        finally:
+            self.stop()
 
     def join(self) -> None:
         """Doesn't wait: there is no cleanup, and the user's function may be slow or may wait for our caller."""
@@ -130,11 +159,12 @@ class Keeper(Renewal):
         except (Unconfirmed, Ended):
             self._may_be_stored = True
             raise
+        self._version = written.version
         self.ttl, self._period = written.ttl, written.ttl / RENEWALS
 
 
-class Presence(Handle):
-    """A value that `keep` renews. Leaving a `with` block stops it."""
+class _Presence(Handle):
+    """What `Presence` and `AsyncPresence` share."""
 
     def __init__(self, keeper: Keeper):
         super().__init__(keeper)
@@ -156,3 +186,19 @@ class Presence(Handle):
 
     def __exit__(self, *_: object) -> None:
         self.stop()
+
+
+class Presence(_Presence):
+    """A value that `keep` renews. Leaving a `with` block stops it."""
+
+    def end(self) -> bool:
+        """Stops renewing the value and deletes it. Returns `False` if it is gone, or a later write has replaced it."""
+        return run_blocking(self._keeper.end())
+
+
+class AsyncPresence(_Presence):
+    """A `Presence` for asyncio."""
+
+    async def end(self) -> bool:
+        """Stops renewing the value and deletes it. Returns `False` if it is gone, or a later write has replaced it."""
+        return await self._keeper.end_in_order()

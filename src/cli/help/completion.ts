@@ -127,15 +127,15 @@ async function candidatesFor(
   return commandsOf(command);
 }
 
-/** In `claim`, the words after `--` are a command to run. */
+/** In `claim` and `keep`, the words after `--` are a command to run. */
 async function argumentsAfterDashes(
   io: CliIo,
   { registeredArguments }: Command,
   words: readonly string[],
   typed: string,
 ): Promise<readonly Candidate[] | 'file'> {
-  const [first, second] = registeredArguments.map((argument) => argument.name());
-  return first === 'key' && second !== 'command' ? keysFrom(io, words, typed) : 'file';
+  const names = registeredArguments.map((argument) => argument.name());
+  return names[0] === 'key' && !names.includes('command') ? keysFrom(io, words, typed) : 'file';
 }
 
 function topicsOf(command: Command | undefined, [word, ...rest]: readonly string[]): readonly Candidate[] {

@@ -152,6 +152,17 @@ Examples:
 A prefix shows one level down. Use --separators _ for keys like user_17, and '' for the largest keys.
 Sizes include the node's overhead for each key and task. In a pipe, the columns are bytes, count, kind and name.
 To free memory, use "repram-node rm --prefix PREFIX" or "repram-node queue clear QUEUE".`,
+  keep: `
+Examples:
+  repram-node keep services/web/10.0.0.5:8000 up -- ./server --port 8000
+  repram-node keep services/db/10.0.0.6:5432 up --check 'pg_isready -q'
+
+Writes the value, and renews it every third of its TTL. Deletes it when the command ends or the check
+fails, unless somebody else has written the key since. Writes it again when the check passes.
+
+The command starts at once, and is never stopped because of the cluster or the check. keep forwards
+signals to it, and exits with its exit code, or with 126 or 127 if it can't be run. Without a command,
+keep runs until it gets a signal.`,
   claim: `
 Examples:
   repram-node claim db/migration -- ./migrate.sh --all

@@ -2,7 +2,6 @@ import type { ChildProcess } from 'node:child_process';
 import { durationText } from '../../basics/duration.js';
 import { orNothing, unlessAborted } from '../../client/time.js';
 import type { Claim, Repram } from '../../client/types.js';
-import { HAS_SIGNALS } from '../../runtime/process-tree.js';
 import { quoted } from '../../runtime/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
@@ -10,15 +9,7 @@ import { EXIT, notFound } from '../errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
 import { describeHolder, ownName } from './holder.js';
-import {
-  cannotRun,
-  explainWait,
-  forwardSignals,
-  pressOn,
-  QUIET_MS,
-  startCommand,
-  superviseCommand,
-} from './leased-command.js';
+import { explainWait, forwardStop, pressOn, QUIET_MS, runSupervised } from './leased-command.js';
 
 /** A failed claim tries to free its lock until this long after `--wait`, so that the command ends at most 5 s late. */
 const FREEING_MS = 4000;
@@ -47,7 +38,7 @@ export async function runClaim(
   let exitCode: number | undefined;
   // The first signal never exits at once, because that could leave the lock taken for its whole TTL.
   onEachSignal(io, (signal) => {
-    if (running !== undefined) forward(io, running, signal);
+    if (running !== undefined) forwardStop(io, running, signal);
     else if (waiting.signal.aborted) io.exit(exitCode ?? SIGNAL_EXIT[signal]);
     waiting.abort(signal);
   });
@@ -82,7 +73,7 @@ export async function runClaim(
     throw notFound(`${quoted(name)} is still locked by ${holder}${after}; the command was not run`);
   }
   void sayLifetime(io, ttl, claim.ttl);
-  exitCode = await run(io, claim, command, (started) => {
+  exitCode = await runSupervised(io, command, { REPRAM_FENCE: String(claim.fence) }, claim.signal, (started) => {
     running = started;
     // A signal may have arrived while the command was starting.
     if (waiting.signal.aborted) pressOn(io, started, waiting.signal.reason as StopSignal);
@@ -103,30 +94,10 @@ async function closeAfterFailure(client: Repram, endMs: number | undefined): Pro
   await orNothing(leftMs, undefined, (signal) => unlessAborted(client.close(), signal));
 }
 
-/** On Windows the command gets the terminal's signals directly, so there is nothing to forward. */
-function forward(io: CliIo, command: ChildProcess, signal: StopSignal): void {
-  if (HAS_SIGNALS) pressOn(io, command, signal);
-}
-
 async function announceWait(io: CliIo, client: Repram, name: string, answered: AbortSignal): Promise<void> {
   await io.pause(QUIET_MS, answered);
   if (answered.aborted) return;
   const holder = await describeHolder(client, name, answered);
   if (holder !== undefined && !answered.aborted)
     await say(io, `waiting for ${quoted(name)}, which is locked by ${holder}`);
-}
-
-async function run(
-  io: CliIo,
-  claim: Claim,
-  words: readonly string[],
-  onRunning: (command: ChildProcess) => void,
-): Promise<number> {
-  const command = await startCommand(io, words, { REPRAM_FENCE: String(claim.fence) });
-  if (typeof command === 'number') return command;
-  onRunning(command);
-  const stopForwarding = forwardSignals(io, [command]);
-  return superviseCommand(io, command, claim.signal)
-    .catch((error: unknown) => cannotRun(io, words[0] ?? '', error))
-    .finally(stopForwarding);
 }

@@ -9,7 +9,7 @@ import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../../runtime/pr
 import { spawnKeepingBytes } from '../../runtime/raw-variables.js';
 import { quoted, reasonOf } from '../../runtime/text.js';
 import { EXIT } from '../errors.js';
-import { type CliIo, say } from '../io.js';
+import { type CliIo, type StopSignal, say } from '../io.js';
 
 /** Time between SIGTERM and SIGKILL, in milliseconds. */
 const GRACE_MS = 5000;
@@ -81,6 +81,26 @@ export function cannotRun(io: CliIo, program: string, error: unknown): number {
 }
 
 /**
+ * Starts a command, supervises it and forwards signals to it. Returns its exit code. The caller forwards the stop
+ * signals, because they also end its other work.
+ */
+export async function runSupervised(
+  io: CliIo,
+  words: readonly string[],
+  variables: Readonly<Record<string, string>>,
+  lost: AbortSignal,
+  onRunning: (command: ChildProcess) => void,
+): Promise<number> {
+  const command = await startCommand(io, words, variables);
+  if (typeof command === 'number') return command;
+  onRunning(command);
+  const stopForwarding = forwardSignals(io, [command]);
+  return superviseCommand(io, command, lost)
+    .catch((error: unknown) => cannotRun(io, words[0] ?? '', error))
+    .finally(stopForwarding);
+}
+
+/**
  * Resolves with the command's exit code. Stops the command if its claim or task is lost, or if this process dies. If the
  * command fails, its children are stopped too, so that they don't run beside the next attempt.
  *
@@ -122,7 +142,7 @@ export async function superviseCommand(
   return lost.aborted ? code || EXIT.failure : code;
 }
 
-async function exitOf(command: ChildProcess): Promise<number> {
+export async function exitOf(command: ChildProcess): Promise<number> {
   const [code, signal] = (await once(command, 'exit')) as [number | null, NodeJS.Signals | null];
   return code ?? 128 + constants.signals[signal ?? 'SIGKILL'];
 }
@@ -139,6 +159,11 @@ export function forwardSignals(io: CliIo, commands: Iterable<ChildProcess>): () 
   return () => {
     for (const [signal, handler] of handlers) process.off(signal, handler);
   };
+}
+
+/** On Windows the command gets the terminal's signals directly, so there is nothing to forward. */
+export function forwardStop(io: CliIo, command: ChildProcess, signal: StopSignal): void {
+  if (HAS_SIGNALS) pressOn(io, command, signal);
 }
 
 export function pressOn(io: CliIo, command: ChildProcess, signal: NodeJS.Signals): void {

@@ -7,7 +7,15 @@ import { pathOption } from '../help/help.js';
 import type { Lazily } from '../io.js';
 
 import { addIncrement, addQueue, addWork } from './job-commands.js';
-import { addConsistency, addExactTtl, addName, seconds, secondsOrKeep, waitingMs } from './value-options.js';
+import {
+  addConsistency,
+  addExactTtl,
+  addName,
+  seconds,
+  secondsOrKeep,
+  shellCommand,
+  waitingMs,
+} from './value-options.js';
 
 const MAX_LIMIT = 100_000;
 const MAX_PARALLEL = 256;
@@ -94,6 +102,22 @@ function addClaim(program: Command, lazily: Lazily): void {
   addAccessOptions(claim).action(lazily(async () => (await import('./claim.js')).runClaim));
 }
 
+function addKeep(program: Command, lazily: Lazily): void {
+  const keep = program.command('keep').description('Keep a value alive while a command runs or a check passes');
+  keep.argument('<key>', 'Key to write');
+  keep.argument('<value>', 'Value to write; - reads stdin');
+  keep.argument('[command...]', 'Command and arguments, after --');
+  const ttl = new Option('-t, --ttl <duration>', 'How long the value lasts if this machine dies');
+  keep.addOption(ttl.argParser(seconds).default(15, '15s'));
+  addExactTtl(keep);
+  keep.option('--check <command>', 'Shell command that must exit with 0, or the value is deleted', shellCommand);
+  const interval = new Option('--check-interval <duration>', 'Pause between two checks');
+  keep.addOption(interval.argParser(timeoutMs).default(2000, '2s'));
+  const timeout = new Option('--check-timeout <duration>', 'A check that takes longer is killed, and fails');
+  keep.addOption(timeout.argParser(timeoutMs).default(5000, '5s'));
+  addAccessOptions(keep).action(lazily(async () => (await import('./keep.js')).runKeep));
+}
+
 function addLocks(program: Command, lazily: Lazily): void {
   const locks = program.command('locks').description('List the locks and their holders');
   locks.argument('[prefix]', 'List only locks with this prefix');
@@ -171,6 +195,7 @@ export function addValues(program: Command, lazily: Lazily): void {
     addDu,
     addExists,
     addWait,
+    addKeep,
     addClaim,
     addLocks,
     addIncrement,

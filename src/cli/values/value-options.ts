@@ -37,6 +37,12 @@ export function secondsOrKeep(text: string): number | 'keep' {
   return text === 'keep' ? text : seconds(text);
 }
 
+/** An empty command, as from an unset variable, would always succeed. */
+export function shellCommand(text: string): string {
+  if (text.trim() === '') throw new InvalidArgumentError('Expected a shell command.');
+  return text;
+}
+
 /** Parses how long to wait for something. Unlike a request timeout, it may be 0. */
 export function waitingMs(text: string): number {
   const ms = parseDuration(text);

@@ -4,8 +4,8 @@ import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { unconfirmedAfter } from '../doubt.js';
 import { isPassing, mayPassSoon, Unconfirmed } from '../errors.js';
-import { laterOn, onAbort, pause, stopwatch } from '../time.js';
-import type { Presence } from '../types.js';
+import { laterOn, onAbort, orNothing, pause, stopwatch, unlessAborted } from '../time.js';
+import type { CallOptions, Presence, Written } from '../types.js';
 import { ROUND_MS, untilContact } from '../waiting.js';
 
 /**
@@ -21,8 +21,9 @@ type Limits = Pick<NodeRequest, 'signal' | 'timeoutMs'>;
 export interface Kept {
   readonly key: string;
   body(): Promise<RequestBody>;
-  /** Returns the TTL that the node granted, in seconds. */
-  put(body: RequestBody, limits: Limits): Promise<number>;
+  put(body: RequestBody, limits: Limits): Promise<Written>;
+  /** Deletes the version that `lastVersion` returns. The client's later writes to the key wait for both steps. */
+  delete(lastVersion: () => Promise<string>, options: CallOptions): Promise<boolean>;
   /** Reports that `stop` has interrupted a write. `ttl` is the previous write's TTL, or 0. */
   abandoned(ttl: number): void;
   /** Reports the TTL that the value has after each renewal. */
@@ -44,7 +45,10 @@ class Keeper {
   #periodMs = 0;
   #sinceWritten = stopwatch();
   #hasReported = false;
-  #isWriting = false;
+  #version = '';
+  /** The write in flight. */
+  #writing: Promise<void> | undefined;
+  #isEnding = false;
   #cancel = () => {};
 
   constructor(kept: Kept) {
@@ -54,8 +58,20 @@ class Keeper {
   stop(reason: unknown): void {
     this.#cancel();
     // The write reports its own end only later, and the caller may delete the key right now.
-    if (this.#isWriting) this.#kept.abandoned(this.ttl);
+    if (this.#writing !== undefined) this.#kept.abandoned(this.ttl);
     this.#stopped.abort(reason);
+  }
+
+  /** Starts no more writes. Unlike `stop`, it lets the write in flight finish, because only its answer has its version. */
+  end(): void {
+    this.#isEnding = true;
+    this.#cancel();
+  }
+
+  /** Returns the version of the last successful write, after waiting up to `waitMs` for the write in flight. */
+  async lastVersion(waitMs: number, signal: AbortSignal | undefined): Promise<string> {
+    await orNothing(waitMs, signal, (limited) => unlessAborted(Promise.allSettled([this.#writing]), limited));
+    return this.#version;
   }
 
   /** Writes the first value. Like a wait without a deadline, it outlasts an outage that starts with a stall. */
@@ -75,19 +91,22 @@ class Keeper {
   /** Writes the value and schedules the next renewal. */
   async #write(timeoutMs: number | undefined): Promise<void> {
     const body = await this.#kept.body();
-    this.#isWriting = true;
+    if (this.#isEnding) return;
+    const limits = { signal: this.#stopped.signal, timeoutMs };
     try {
-      this.#written(await this.#kept.put(body, { signal: this.#stopped.signal, timeoutMs }));
+      this.#writing = this.#kept.put(body, limits).then((written) => this.#written(written));
+      await this.#writing;
     } catch (error) {
       this.mayBeStored ||= error instanceof Unconfirmed;
       throw error;
     } finally {
-      this.#isWriting = false;
+      this.#writing = undefined;
     }
   }
 
-  #written(ttl: number): void {
+  #written({ ttl, version }: Written): void {
     this.ttl = ttl;
+    this.#version = version;
     this.#sinceWritten = stopwatch();
     this.#hasReported = false;
     this.#periodMs = (ttl * 1000) / RENEWALS;
@@ -97,7 +116,7 @@ class Keeper {
 
   #renewIn(ms: number): void {
     this.#cancel();
-    if (this.#stopped.signal.aborted) return;
+    if (this.#isEnding || this.#stopped.signal.aborted) return;
     this.#cancel = laterOn(stopwatch(), ms, () => {
       this.#write(this.#periodMs).catch((error: unknown) => this.#failed(error));
     });
@@ -111,13 +130,13 @@ class Keeper {
   }
 
   #report(error: unknown): void {
-    if (this.#hasReported || this.#stopped.signal.aborted) return;
+    if (this.#hasReported || this.#isEnding || this.#stopped.signal.aborted) return;
     this.#hasReported = true;
     this.#kept.failed(error);
   }
 }
 
-/** Writes a value and keeps renewing it until `signal` aborts, `stop()` is called or the client closes. */
+/** Writes a value and keeps renewing it until `signal` aborts, the presence is stopped or ended, or the client closes. */
 export async function keep(
   kept: Kept,
   nodes: Nodes,
@@ -139,11 +158,21 @@ export async function keep(
     stop();
     throw keeper.mayBeStored && !signal?.aborted ? unconfirmedAfter(kept.key, error) : error;
   }
+  const end = async (options: CallOptions = {}): Promise<boolean> => {
+    keeper.end();
+    const lastVersion = () => keeper.lastVersion(nodes.timeoutMs, options.signal).finally(stop);
+    try {
+      return await kept.delete(lastVersion, options);
+    } finally {
+      stop();
+    }
+  };
   return {
     get ttl() {
       return keeper.ttl;
     },
     stop,
+    end,
     [DISPOSE]: stop,
   };
 }

@@ -16,7 +16,7 @@ const FAILING_OVER = [
   ...['get k', 'wait k', 'exists k', 'put k v', 'rm k', 'ls', 'claim k -- true', 'increment k', 'work q -- true'],
   ...['queue add q v', 'queue stats q', 'queue set-aside q', 'queue restore q t', 'queue tasks q', 'queue requeue q t'],
   ...['queue get q t', 'queue wait q t', 'queue cancel q t', 'queue clear q', 'queue ls'],
-  ...['du', 'locks', 'ls --long', 'rm --prefix p -y', 'export', 'import'],
+  ...['keep k v', 'du', 'locks', 'ls --long', 'rm --prefix p -y', 'export', 'import'],
   ...['status', 'peers', 'watch', 'omega show --url a,b', 'join-token', 'next'],
   ...[
     'nodes ls',

@@ -21,6 +21,7 @@ export const COMMANDS: readonly string[] = [
     'wait',
     'exists',
     'rm',
+    'keep',
     'claim',
     'locks',
     'increment',

@@ -160,3 +160,38 @@ test('keep without a TTL accepts whatever the node grants', async () => {
   (await connect('a', { exactTtl: true }).keep('k', 'v')).stop();
   expect(asked.map(({ path }) => path)).toEqual(['/v1/data/k?ttl=300']);
 });
+
+/** Numbers the versions of the writes. `renew` answers every write but the first. */
+function useVersions(renew: (answer: Response) => Response | Promise<Response>): void {
+  let version = 0;
+  answerWith(({ method }) => {
+    if (method !== 'PUT') return new Response('OK', { headers: { 'x-fencing-number': '7' } });
+    const answer = stored(6, { etag: `"${++version}"` });
+    return version === 1 ? answer : renew(answer);
+  });
+}
+
+const changes = () =>
+  asked
+    .filter(({ path }) => path.startsWith('/v1/data/'))
+    .map(({ method, headers }) => `${method} ${headers['if-match'] ?? ''}`.trim());
+
+test('end() waits for the renewal in flight, deletes its version, and precedes later writes', async () => {
+  useVersions((answer) => new Promise((resolve) => setTimeout(() => resolve(answer), 200)));
+  const repram = connect('a');
+  const presence = await repram.keep('k', 'v', { ttl: 6 });
+  await vi.advanceTimersByTimeAsync(2100);
+  const calls = Promise.all([presence.end(), repram.put('k', 'later', { ttl: 6 })]);
+  await vi.advanceTimersByTimeAsync(20_000);
+  expect((await calls)[0]).toBe(true);
+  expect(changes()).toEqual(['PUT', 'PUT', 'DELETE "2"', 'PUT']);
+});
+
+test('end() stops the renewals even if it fails, and can be repeated', async () => {
+  useVersions((answer) => answer);
+  const { presence } = await start(6);
+  await expect(presence.end({ signal: AbortSignal.abort(new Error('no time')) })).rejects.toThrow('no time');
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(await presence.end()).toBe(true);
+  expect(changes()).toEqual(['PUT', 'DELETE "1"']);
+});
