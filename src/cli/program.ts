@@ -72,9 +72,7 @@ function separatingCommand({ commands }: Command, args: readonly string[]): read
   let [at, operands] = [1, 0];
   for (; ; at++) {
     const word = args[at];
-    // `keep KEY -- ./server` would store the command's name instead of running it.
-    if (word === '--' && operands > 0 && operands < ownOperands)
-      throw usageError(`missing ${runner.registeredArguments[operands]?.name()} before --; ${DASH_ADVICE}`);
+    if (word === '--') refuseEarlyDashes(runner, operands, ownOperands);
     if (word === undefined || word === '--') return args;
     if (runner.options.some(({ short, long, required }) => required && [short, long].includes(word))) at++;
     else if (!/^-\D/.test(word) && ++operands > ownOperands) break;
@@ -84,6 +82,12 @@ function separatingCommand({ commands }: Command, args: readonly string[]): read
   if (unclear === undefined) return [...ours, '--', ...theirs];
   const advice = `put the options of ${runner.name()} first, then --, then the command`;
   throw usageError(`cannot tell if ${unclear.long} belongs to the command: ${advice}`);
+}
+
+/** `keep KEY -- ./server` would store the command's name instead of running it. */
+function refuseEarlyDashes(runner: Command, operands: number, needed: number): void {
+  if (operands > 0 && operands < needed)
+    throw usageError(`missing ${runner.registeredArguments[operands]?.name()} before --; ${DASH_ADVICE}`);
 }
 
 /** Scripts run the value commands in loops, so those don't load the other commands and the node's options. */
