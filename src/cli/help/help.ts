@@ -28,7 +28,6 @@ export function nodeOptionsOf(program: Command): readonly Option[] {
 export const EXAMPLES: Readonly<Record<string, string>> = {
   'repram-node': `
 Examples:
-  repram-node
   repram-node --peers 10.0.0.1
   repram-node put greeting hello
   repram-node get greeting
