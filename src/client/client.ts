@@ -6,6 +6,7 @@ import { inheritedIn } from './calls/inherited-keys.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, type ListQuery, listing, listKeys } from './calls/keys.js';
 import { listLocks } from './calls/locks.js';
+import { changeMany, keysIn, valuesIn } from './calls/many.js';
 import { type PlainPut, Puts } from './calls/puts.js';
 import { withTimeLeft } from './calls/time-left.js';
 import { Turns } from './calls/turns.js';
@@ -41,18 +42,21 @@ import type {
   Count,
   CreateOptions,
   Decided,
+  DeleteManyOptions,
   DeleteOptions,
   Entry,
   IncrementOptions,
   KeepOptions,
   KeyInfo,
   KeysOptions,
+  KeyValues,
   Listing,
   ListOptions,
   LockInfo,
   MirrorOptions,
   PlainPutOptions,
   Presence,
+  PutManyOptions,
   QueueInfo,
   QueueOptions,
   QueuesOptions,
@@ -217,6 +221,22 @@ export class Client extends Reader implements Repram {
     return written;
   }
 
+  async putMany(values: KeyValues, options: PutManyOptions = {}): Promise<Map<string, Written>> {
+    this.#waits.checkCall('putMany', options, ['ttl', 'exactTtl', 'quorum', 'cache', 'signal']);
+    const { signal } = options;
+    const shared = { ...this.#putOf('', options), isCache: flag('cache', options.cache), isListed: true, signal };
+    const changes = [...valuesIn(values)].map(([key, value]) => {
+      const prepared = this.#values.encode(key, value);
+      const run = async (): Promise<Written> => {
+        const written = await this.#puts.write({ ...shared, key }, await prepared);
+        this.#ttlWarnings.check('value', key, shared.ttl, written.ttl);
+        return written;
+      };
+      return { key, prepared, run };
+    });
+    return changeMany(this.#order, 'write', changes, signal);
+  }
+
   async keep(key: string, value: unknown, options: KeepOptions = {}): Promise<Presence> {
     this.#waits.checkCall('keep', options, ['ttl', 'exactTtl', 'quorum', 'signal']);
     const asked = this.#putOf(key, options);
@@ -298,6 +318,13 @@ export class Client extends Reader implements Repram {
 
   delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
     return this.#deleteInOrder(key, options, false);
+  }
+
+  async deleteMany(keys: readonly string[], options: DeleteManyOptions = {}): Promise<Map<string, boolean>> {
+    this.#waits.checkCall('deleteMany', options, ['hold', 'signal']);
+    const shared = { condition: '', signal: options.signal, isListed: true, ...marksOf(options) };
+    const changes = keysIn(keys).map((key) => ({ key, run: () => this.#changes.delete({ ...shared, key }) }));
+    return changeMany(this.#order, 'delete', changes, options.signal);
   }
 
   /** Like `delete`, but the calls of one tick share requests if they share their signal. For `rm` and the stores. */

@@ -95,6 +95,27 @@ export class TasksNotAdded extends ClientError {
   }
 }
 
+/** Some keys of `putMany` or `deleteMany` failed, or may have. The others have succeeded. */
+export class KeysNotChanged extends ClientError {
+  override readonly name = 'KeysNotChanged';
+  override readonly code: ErrorCode = 'keys_not_changed';
+  /** What `put` or `delete` would have returned, for each key that has succeeded. */
+  readonly results: ReadonlyMap<string, unknown>;
+  /** The error of each other key. If it is an `OutcomeUnknown`, the key may have changed. */
+  readonly errors: ReadonlyMap<string, Error>;
+
+  constructor(
+    message: string,
+    results: ReadonlyMap<string, unknown>,
+    errors: ReadonlyMap<string, Error>,
+    options?: { readonly cause?: unknown },
+  ) {
+    super(message, options);
+    this.results = results;
+    this.errors = errors;
+  }
+}
+
 /** The abort reason of `Claim.signal` and `Task.signal`. The lock was lost, and another client may hold it. */
 export class ClaimLost extends ClientError {
   override readonly name = 'ClaimLost';
@@ -142,7 +163,7 @@ export class Busy extends Refused {
 // A program that embeds a node has two copies of these classes: its own, and the node's. Let `instanceof` accept both.
 for (const [name, Class] of Object.entries({
   ...{ ClientError, BadUsage, NotReachable, OutcomeUnknown, ClaimLost, Refused, TooLarge, Full, Busy },
-  ...{ NotReadable, SecretNeeded, WrongSecret, NotEncrypted, Damaged, Unconfirmed, TasksNotAdded },
+  ...{ NotReadable, SecretNeeded, WrongSecret, NotEncrypted, Damaged, Unconfirmed, TasksNotAdded, KeysNotChanged },
 })) {
   const mark = Symbol.for(`repram.${name}`);
   Object.defineProperty(Class.prototype, mark, { value: true });

@@ -9,6 +9,7 @@ export {
   ClientError,
   Damaged,
   Full,
+  KeysNotChanged,
   NotEncrypted,
   NotReachable,
   NotReadable,

@@ -105,6 +105,11 @@ export interface PlainPutOptions extends KeepOptions, ForceOptions {
   readonly cache?: boolean | undefined;
 }
 
+export type PutManyOptions = Omit<PlainPutOptions, 'force'>;
+
+/** Keys and their values: an object, a `Map` or a list of pairs. */
+export type KeyValues = Readonly<Record<string, unknown>> | Iterable<readonly [string, unknown]>;
+
 /** A version, or an object that has one, such as an entry or the result of a write. */
 export type Tag = string | { readonly version: string };
 
@@ -143,6 +148,8 @@ export interface DeleteOptions extends CallOptions, HoldOptions, ForceOptions {
   /** Deletes the value only if it has this version. */
   readonly etag?: Tag;
 }
+
+export interface DeleteManyOptions extends CallOptions, HoldOptions {}
 
 export interface ClaimOptions extends CallOptions, TtlOptions {
   /** How long the lock stays held if its holder dies. Defaults to 15 s, and may be up to a day. */
@@ -599,6 +606,8 @@ export interface Repram {
    * Throws `Unconfirmed` if no majority confirms the write.
    */
   put(key: string, value: unknown, options?: PlainPutOptions): Promise<Written>;
+  /** Like `put` for each key, in few requests. It isn't atomic: if some keys fail, it throws `KeysNotChanged`. */
+  putMany(values: KeyValues, options?: PutManyOptions): Promise<Map<string, Written>>;
 
   /**
    * Writes a value only if the key doesn't exist, and returns `undefined` if it does. If several clients try at once,
@@ -622,6 +631,8 @@ export interface Repram {
    * clients delete the same value, only one gets true.
    */
   delete(key: string, options?: DeleteOptions): Promise<boolean>;
+  /** Like `delete` for each key, in few requests. The map says which keys this call deleted. Throws like `putMany`. */
+  deleteMany(keys: readonly string[], options?: DeleteManyOptions): Promise<Map<string, boolean>>;
 
   /**
    * Acquires an exclusive lock on a key and renews it until it is released or lost. Returns `undefined` if another

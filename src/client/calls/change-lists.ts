@@ -1,9 +1,10 @@
 import { orElse } from '../../basics/error.js';
 import { sizeOf } from '../arguments.js';
-import type { EarlierAttempt, ListCall, NodeRequest } from '../connection/node-request.js';
+import { type EarlierAttempt, isLocal, kindOf, type ListCall, type NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import type { ValueMetadata } from '../connection/stream.js';
+import { assumedTtl } from '../connection/unconfirmed-writes.js';
 import { mayHaveChanged } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { isInterruption, OutcomeUnknown } from '../errors.js';
@@ -17,13 +18,14 @@ const MAX_BYTES = 64 * 1024;
 const MAX_CHANGES = 512;
 
 /** The statuses that are final for a key. */
-const ANSWERED: readonly number[] = [200, 201, 404, 412];
+const ANSWERED: readonly number[] = [200, 201, 202, 404, 412];
 
 interface Result extends ValueMetadata {
   readonly status: number;
   readonly code?: string;
   readonly error?: string;
   readonly fence?: number;
+  readonly weak?: string;
 }
 
 interface Waiting {
@@ -36,8 +38,8 @@ interface Waiting {
 type Continuation = (request: NodeRequest, at: number) => ClientAnswer | Promise<ClientAnswer>;
 
 /**
- * Sends the creates and deletes of one tick in lists. A key that its list doesn't settle goes on alone, so it gets its
- * own retries and error. It keeps the list's request id, so it takes effect once and gets its first result.
+ * Sends the changes of one tick in lists. A key that its list doesn't settle goes on alone, so it gets its own retries
+ * and error. A create or delete keeps the list's request id, so it takes effect once and gets its first result.
  */
 export class ChangeLists {
   readonly #nodes: Nodes;
@@ -48,7 +50,7 @@ export class ChangeLists {
     this.#nodes = nodes;
   }
 
-  /** @param request a create or delete that isn't forced, and whose key has no other change in progress */
+  /** @param request a put, create or delete that isn't forced, and whose key has no other change in progress */
   ask(request: NodeRequest): Promise<ClientAnswer> {
     const json = canShareWork() ? jsonOf(request) : undefined;
     if (json === undefined) return this.#nodes.ask(request);
@@ -74,20 +76,26 @@ export class ChangeLists {
   async #send(calls: readonly Waiting[], signal: AbortSignal | undefined): Promise<Continuation> {
     const nodes = this.#nodes;
     const [requestId, age, endMs] = [randomHex(8), nodes.deadlines.stopwatch(), performance.now() + nodes.timeoutMs];
-    const list: ListCall = {};
+    const list: ListCall = { hasPuts: calls.some(({ request }) => isPut(request)) };
+    // This keeps the list on the given URLs.
+    const isCurrent = calls.some(({ request }) => isLocal(request)) ? false : undefined;
     const body = `{"changes":[${calls.map(({ json }) => json).join()}]}`;
     const alone: Continuation = (request) =>
       nodes.ask({ ...request, requestId, timeoutMs: Math.max(1, endMs - performance.now()) });
-    const inDoubt = (request: NodeRequest, cause: Error, waitOut?: EarlierAttempt['waitOut']) =>
-      nodes.ask({ ...request, requestId, earlier: { cause, age, waitOut, deadline: list.deadline } });
+    const inDoubt = (request: NodeRequest, cause: Error, waitOut?: EarlierAttempt['waitOut']) => {
+      this.#rememberPut(request, list);
+      return nodes.ask({ ...request, requestId, earlier: { cause, age, waitOut, deadline: list.deadline } });
+    };
     let answer: ClientAnswer;
     try {
-      answer = await nodes.ask({ method: 'POST', path: CHANGE_PATH, body, list, requestId, signal, isOnce: true });
+      const sent = { body, list, requestId, signal, isCurrent, isOnce: true };
+      answer = await nodes.ask({ method: 'POST', path: CHANGE_PATH, ...sent });
     } catch (error) {
       if (error instanceof OutcomeUnknown) return (request) => inDoubt(request, error.cause as Error);
       // Upstream nodes and some proxies refuse the path.
       if (performance.now() < endMs && !signal?.aborted && !isInterruption(error)) return alone;
       return (request) => {
+        if (signal?.aborted || isInterruption(error)) this.#rememberPut(request, list);
         this.#tellMirrors(request, undefined);
         return Promise.reject(error);
       };
@@ -95,13 +103,31 @@ export class ChangeLists {
     const results = resultsIn(answer);
     return (request, at) => {
       const result = results[at];
-      if (!result || mayHaveChanged(result))
+      // A put may be stored although it has missed its deadline.
+      if (!result || mayHaveChanged(result) || (result.status === 408 && isPut(request)))
         return inDoubt(request, new Error(result?.error ?? 'the node gave no result for it'), answer.waitOut);
       if (!ANSWERED.includes(result.status)) return alone(request, at);
       const own = answerOf(result, answer);
+      if (own.status === 202) {
+        this.#rememberPut(request, list, own.facts.ttl);
+        if (this.#mayDoBetter(request, own)) return inDoubt(request, new Error('no majority has confirmed it'));
+      }
       this.#tellMirrors(request, own);
       return own;
     };
+  }
+
+  /** Later deletes must outrank a put that may be stored without a quorum. */
+  #rememberPut(request: NodeRequest, { deadline }: ListCall, grantedTtl?: number): void {
+    const { value } = request;
+    if (value !== undefined && deadline !== undefined && isPut(request))
+      this.#nodes.unconfirmed.add(value.key, grantedTtl ?? assumedTtl(value.ttl), deadline.endMs);
+  }
+
+  /** Whether a single put would look for another node after this 202. */
+  #mayDoBetter(request: NodeRequest, { isCutOff, isWeak }: ClientAnswer): boolean {
+    const { canFailOver, spares } = this.#nodes;
+    return (isCutOff || !isWeak) && (canFailOver || (spares.length > 0 && !isLocal(request)));
   }
 
   #tellMirrors(request: NodeRequest, answer: ClientAnswer | undefined): void {
@@ -109,14 +135,19 @@ export class ChangeLists {
   }
 }
 
+function isPut(request: NodeRequest): boolean {
+  return kindOf(request) === 'put';
+}
+
 /** Returns `undefined` if the change must go alone. */
 function jsonOf({ value: call, body }: NodeRequest): string | undefined {
   if (call === undefined || call.unconfirmedSeconds !== undefined) return undefined;
-  const { key, condition, ttl, isData, isLongHeld } = call;
+  const { key, condition, ttl, isData, isLongHeld, isCache } = call;
   const hold = isData ? false : isLongHeld || undefined;
   if (body === undefined) return JSON.stringify({ delete: key, if_match: condition || undefined, hold });
   if (body.length > MAX_BYTES / 8) return undefined;
-  return `{${inlineJson(body)},${JSON.stringify({ create: key, ttl, hold }).slice(1)}`;
+  const fields = condition === undefined ? { put: key, ttl, cache: isCache } : { create: key, ttl, hold };
+  return `{${inlineJson(body)},${JSON.stringify(fields).slice(1)}`;
 }
 
 /** A success without results doesn't say what became of the keys. */
@@ -125,8 +156,7 @@ function resultsIn(answer: ClientAnswer): readonly (Result | undefined)[] {
 }
 
 function answerOf(result: Result, { isCutOff, facts, bytes }: ClientAnswer): ClientAnswer {
-  const { status, code, fence } = result;
-  const own =
-    fence === undefined ? facts : { ...infoOf(result), createdMs: Date.parse(result.created_at ?? ''), fence };
-  return { status, code, isCutOff, facts: own, bytes };
+  const { status, code, fence, weak, created_at: createdAt } = result;
+  const own = createdAt === undefined ? facts : { ...infoOf(result), createdMs: Date.parse(createdAt), fence };
+  return { status, code, isCutOff, isWeak: weak !== undefined, facts: own, bytes };
 }

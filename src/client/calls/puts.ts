@@ -8,6 +8,7 @@ import { ClientError, Unconfirmed } from '../errors.js';
 import { pause } from '../time.js';
 import { type AskedTtl, askedTtl, checkExact } from '../ttls.js';
 import type { Written } from '../types.js';
+import { ChangeLists } from './change-lists.js';
 
 /** The longest pause before an unconfirmed write is repeated. */
 const MAX_PAUSE_MS = 1000;
@@ -21,6 +22,8 @@ export interface PlainPut extends Pick<NodeRequest, 'signal' | 'timeoutMs'> {
   readonly quorum: boolean | undefined;
   readonly isCache?: boolean | undefined;
   readonly isForced?: boolean | undefined;
+  /** The first attempt may share a request with other writes. Not for a forced write. */
+  readonly isListed?: boolean | undefined;
 }
 
 interface Sent {
@@ -32,11 +35,13 @@ interface Sent {
 /** Sends plain writes, and checks that the node did what the caller asked for. */
 export class Puts {
   readonly #nodes: Nodes;
+  readonly #lists: ChangeLists;
   /** Whether an upstream node answered the last write. It would replace an exact TTL with its default. */
   #isUpstream = false;
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
+    this.#lists = new ChangeLists(nodes);
   }
 
   async write(put: PlainPut, body: RequestBody): Promise<Written> {
@@ -45,7 +50,7 @@ export class Puts {
     const failAfterStoring = (error: unknown): never => {
       throw signal?.aborted ? error : unconfirmedAfter(key, error);
     };
-    let sent = await this.#send(put, body);
+    let sent = await this.#send(put, body, put.isListed && !this.#isUpstream ? this.#lists : this.#nodes);
     if (!sent.hasRightTtl) sent = await this.#send(put, body).catch(failAfterStoring);
     const needsRepeat = put.quorum !== false && isUnconfirmed(sent.answer);
     const answer = needsRepeat ? await this.#repeat(put, body, endMs) : sent.answer;
@@ -86,13 +91,13 @@ export class Puts {
     return askedTtl('ttl', ttl, exactTtl !== false && !isForUpstream);
   }
 
-  async #send(put: PlainPut, body: RequestBody): Promise<Sent> {
+  async #send(put: PlainPut, body: RequestBody, sender: Pick<Nodes, 'ask'> = this.#nodes): Promise<Sent> {
     const { key, isCache, isForced, signal, timeoutMs } = put;
     const ttl = this.#ttlFor(put, this.#isUpstream);
     const query = [ttl !== undefined && `ttl=${ttl}`, isCache && 'cache=true', isForced && 'force=true'];
     const path = withQuery(dataPath(key), query.filter(Boolean).join('&'));
     const value = { key, ttl, isCache, isForced, isLocal: put.quorum === false };
-    const answer = await this.#nodes.ask({ method: 'PUT', path, value, body, signal, timeoutMs });
+    const answer = await sender.ask({ method: 'PUT', path, value, body, signal, timeoutMs });
     this.#isUpstream = isUpstream(answer);
     return { answer, hasRightTtl: ttl === this.#ttlFor(put, this.#isUpstream) };
   }

@@ -139,11 +139,16 @@ export interface CallStep {
 }
 
 export function startCall(terms: CallTerms, request: NodeRequest, route: Route, endMs: number): CallState {
+  const kind = kindOf(request);
+  const outcome = earlierOutcome(kind, request);
+  return nextTurn({ terms, kind, request, endMs, outcome, setback: 'none', rereads: 0 }, route);
+}
+
+function earlierOutcome(kind: Kind, request: NodeRequest): Outcome {
   const { earlier, hasGeneratedId } = request;
-  const outcome: Outcome = earlier
-    ? unknownAfter(request, earlier.cause, earlier.deadline, hasGeneratedId ? earlier.age : undefined)
-    : { kind: 'none' };
-  return nextTurn({ terms, kind: kindOf(request), request, endMs, outcome, setback: 'none', rereads: 0 }, route);
+  if (earlier === undefined) return { kind: 'none' };
+  if (kind === 'put') return { kind: 'unconfirmed' };
+  return unknownAfter(request, earlier.cause, earlier.deadline, hasGeneratedId ? earlier.age : undefined);
 }
 
 export function nextCall<State extends Running>(state: State, event: EventIn[State['phase']], nowMs: number): CallStep;

@@ -61,8 +61,9 @@ export interface NodeRequest {
   readonly earlier?: EarlierAttempt | undefined;
 }
 
-/** A list of creates and deletes. */
+/** A list of changes. */
 export interface ListCall {
+  readonly hasPuts: boolean;
   /** Set when an attempt is sent. */
   deadline?: Deadline;
 }
@@ -153,7 +154,7 @@ export function pathOf(call: NodeRequest, url: string, canFailOver: boolean): st
   if (job !== undefined) return withQuery(call.path, job.query(url, waitMs));
   const path = isCurrent ? withQuery(call.path, `${CURRENT_PARAMETER}=true`) : call.path;
   if (waitMs > 0) return withFailover(withQuery(path, `wait=${waitMs / 1000}s`), canFailOver);
-  return withFailover(path, canFailOver && kindOf(call) === 'put');
+  return withFailover(path, canFailOver && (call.list?.hasPuts ?? kindOf(call) === 'put'));
 }
 
 /**

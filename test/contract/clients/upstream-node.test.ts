@@ -71,6 +71,14 @@ test('plain calls work after one health check', async () => {
   expect(healthChecks()).toBe(1);
 });
 
+test('putMany writes each key alone, and deleteMany deletes nothing', async () => {
+  const repram = client();
+  const written = await repram.putMany({ a: 'x', b: 'y' }, { ttl: 600 });
+  expect([...written.values()]).toMatchObject([{ ttl: 600 }, { ttl: 600 }]);
+  await expect(repram.deleteMany(['a', 'b'])).rejects.toMatchObject({ cause: { code: 'unknown_call' } });
+  expect([await repram.get('a'), await repram.get('b')]).toEqual(['x', 'y']);
+});
+
 test.for<[string, string, (repram: Repram) => PromiseLike<unknown>]>([
   ['invalid_request', 'must not contain "/"', (repram) => repram.put('a/b', 'x')],
   ['invalid_request', 'must not contain "/"', (repram) => repram.get('a//b')],

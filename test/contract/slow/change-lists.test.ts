@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RepramStore } from '../../../src/adapters/keyv.js';
 import type { Client } from '../../../src/client/client.js';
-import { type ConnectOptions, connect, createSecret } from '../../../src/client/index.js';
+import { type ConnectOptions, connect, createSecret, KeysNotChanged } from '../../../src/client/index.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
 import { TreeNodes } from '../support/tree-nodes.js';
@@ -203,8 +203,88 @@ describe('the client', () => {
     expect([alone, await mirror.keys()]).toEqual([[], []]);
   });
 
+  test('putMany and deleteMany use lists, encrypt, and tell a mirror at once', async () => {
+    let lists = 0;
+    const counting = (send: Send) => {
+      lists++;
+      return send();
+    };
+    const { client, alone } = clientWith(counting, { secret: createSecret() });
+    await using mirror = client.mirror('both/');
+    await mirror.ready();
+    const keys = Array.from({ length: 300 }, (_, at) => `both/${at}`);
+    const written = await client.putMany(new Map(keys.map((key) => [key, { key }])), { ttl: '10m', cache: true });
+    const entry = await mirror.getEntry('both/7');
+    expect([...written.keys()]).toEqual(keys);
+    expect(written.get('both/7')).toEqual({ key: 'both/7', ttl: 600, quorum: true, version: entry?.version });
+    expect([entry?.json(), (await node.client.getEntry('both/7'))?.encrypted]).toEqual([{ key: 'both/7' }, true]);
+    const deleted = await client.deleteMany([...keys, 'both/none', 'both/0']);
+    expect([...deleted]).toEqual([...keys.map((key) => [key, true]), ['both/none', false]]);
+    expect([await mirror.keys(), alone]).toEqual([[], []]);
+    // A busy machine may miss a deadline, which repeats a list.
+    expect(lists).toBeLessThan(12);
+  });
+
+  test('their error says what became of each key', async () => {
+    const { client } = clientWith((send) => send());
+    await using _ = await node.client.claim('each/held');
+    const outcomeOf = async (call: Promise<unknown>) => {
+      const error = (await call.catch((thrown) => thrown)) as KeysNotChanged;
+      expect(error).toBeInstanceOf(KeysNotChanged);
+      return [[...error.results.keys()], Object.fromEntries(error.errors)];
+    };
+    const errors = { '': { code: 'bad_usage' }, 'each/held': { code: 'key_is_lock' } };
+    const values = { '': 1, 'each/free': 2, 'each/held': 3 };
+    expect(await outcomeOf(client.putMany(values))).toMatchObject([['each/free'], errors]);
+    expect(await outcomeOf(client.deleteMany(Object.keys(values)))).toMatchObject([['each/free'], errors]);
+    for (const wrong of ['ab', ['ab'], [1], null])
+      await expect(client.putMany(wrong as never)).rejects.toMatchObject({ code: 'bad_usage' });
+    await expect(client.deleteMany('ab' as never)).rejects.toMatchObject({ code: 'bad_usage' });
+    await expect(client.putMany(values, { signal: AbortSignal.abort('stop') })).rejects.toBe('stop');
+  });
+
+  test('putMany warns once if the node cuts the TTL', async () => {
+    const onWarning = vi.fn();
+    const { client } = clientWith((send) => send(), { onWarning });
+    const written = await client.putMany({ 'cut/a': 1, 'cut/b': 2 }, { ttl: '999d', exactTtl: false });
+    expect([...written.values()]).toMatchObject([{ adjusted: 'cut' }, { adjusted: 'cut' }]);
+    expect(onWarning).toHaveBeenCalledOnce();
+  });
+
+  test('no later write overtakes a key of putMany or deleteMany', async () => {
+    const { client } = clientWith((send) => send());
+    const keys = Array.from({ length: 300 }, (_, at) => `order/${at}`);
+    const [, deleted] = await Promise.all([
+      client.putMany(keys.map((key) => [key, 'first'] as const)),
+      client.deleteMany(keys.toReversed()),
+      client.put('order/0', 'last'),
+    ]);
+    expect([...new Set(deleted.values())]).toEqual([true]);
+    expect([await client.keys('order/'), await client.get('order/0')]).toEqual([['order/0'], 'last']);
+  });
+
+  test.each<[string, (send: Send) => Promise<Response>, boolean]>([
+    ['is lost', (send) => send().then(() => Promise.reject(new Error('connection reset'))), true],
+    ['is a proxy’s 403', async () => new Response('Forbidden', { status: 403 }), false],
+  ])('if the answer to putMany %s, its keys go alone', async (name, onList, mustOutrank) => {
+    const sent: string[] = [];
+    await using client = connect(node.url, {
+      fetch: (url, init) => {
+        sent.push(String(url));
+        return String(url).includes('/v1/change') ? onList(() => fetch(url, init)) : fetch(url, init);
+      },
+    });
+    const keys = [`puts ${name}/a`, `puts ${name}/b`];
+    await client.putMany(keys.map((key) => [key, 1] as const));
+    expect([...(await client.deleteMany(keys)).values()]).toEqual([true, true]);
+    const marked = ['failover=true', 'unconfirmed='].map((mark) => sent.some((url) => url.includes(mark)));
+    expect(marked).toEqual([mustOutrank, mustOutrank]);
+  });
+
   test('works through an attached node', async () => {
     const attached = await nodes.child('second', [node]);
     await changeUnder(attached.client as Client, 'attached/');
+    await attached.client.putMany({ 'below/a': 1, 'below/b': 2 });
+    expect(await node.client.keys('below/')).toEqual(['below/a', 'below/b']);
   });
 });

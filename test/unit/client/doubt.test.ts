@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import { ERROR_CODES, type ErrorCode } from '../../../src/client/error-codes.js';
-import { connect, type Task, TasksNotAdded } from '../../../src/client/index.js';
+import { connect, KeysNotChanged, type Task, TasksNotAdded } from '../../../src/client/index.js';
 import { answerWith, type FetchCall, reset, type Script, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
@@ -36,6 +36,7 @@ const PLAIN: Readonly<Record<string, Change>> = {
   put: (client) => client.put('k', 'v'),
   'a local put': (client) => client.put('k', 'v', { quorum: false }),
   keep: (client) => client.keep('k', 'v'),
+  putMany: (client) => client.putMany({ a: 'v', b: 'v' }),
 };
 
 const DECIDED: Readonly<Record<string, Change>> = {
@@ -48,6 +49,7 @@ const DECIDED: Readonly<Record<string, Change>> = {
   'a waiting claim': (client) => client.claim('k', { wait: 20 }),
   'a list of creates': (client) => firstOf(['a', 'b'].map((key) => client.createInList(key, 'v', {}))),
   'a list of deletes': (client) => firstOf(['a', 'b'].map((key) => client.deleteInList(key, {}))),
+  deleteMany: (client) => client.deleteMany(['a', 'b']),
   add: (client) => queueOf(client).add('v'),
   'two adds': (client) => firstOf(['a', 'b'].map((value) => queueOf(client).add(value))),
   addMany: (client) => queueOf(client).addMany([{ value: 'a' }, { value: 'b' }]),
@@ -93,6 +95,8 @@ async function errorOf(change: Change, urls: readonly string[] = ['a']): Promise
 
 function expectDoubt(error: Error, code: string, note: string): void {
   expect(error?.message, note).not.toMatch(/nothing was changed/i);
+  if (error instanceof KeysNotChanged)
+    return void expect([...error.errors.values()], note).toMatchObject([{ code }, { code }]);
   if (!(error instanceof TasksNotAdded)) return void expect(error, note).toMatchObject({ code });
   expect(error.results, note).toMatchObject(Array(2).fill({ added: undefined, error: { code } }));
 }
@@ -118,11 +122,12 @@ test.each(Object.entries({ ...PLAIN, ...DECIDED }))(
   async (_, change) => {
     refuseAfter(() => refusal('forbidden'), 'forbidden');
     const error = await errorOf(change);
-    expect(error instanceof TasksNotAdded ? error.cause : error).toMatchObject({ code: 'forbidden' });
+    const isOfMany = error instanceof TasksNotAdded || error instanceof KeysNotChanged;
+    expect(isOfMany ? error.cause : error).toMatchObject({ code: 'forbidden' });
   },
 );
 
-test.each(['a list of creates', 'a list of deletes', 'addMany'])(
+test.each(['a list of creates', 'a list of deletes', 'deleteMany', 'addMany'])(
   'a 500 in %s leaves its item in doubt',
   async (name) => {
     const failed = { status: 500, code: 'internal_error' };
@@ -130,6 +135,19 @@ test.each(['a list of creates', 'a list of deletes', 'addMany'])(
     expectDoubt(await errorOf(DECIDED[name]), 'outcome_unknown', name);
   },
 );
+
+test.each([202, 408, 504])('a %i in putMany leaves its key unconfirmed', async (status) => {
+  refuseAfter(() => Response.json({ results: [{ status }, { status }] }), 'storage_full');
+  expectDoubt(await errorOf(PLAIN['putMany'], ['a', 'b']), 'unconfirmed', 'putMany');
+});
+
+test('in an outage, putMany sends only its first keys', async () => {
+  refuseAfter(() => refusal('unavailable'), 'unavailable');
+  const values = Array.from({ length: 600 }, (_, at) => [`k${at}`, 'v'] as const);
+  const { errors } = (await errorOf((client) => client.putMany(values))) as KeysNotChanged;
+  const unsent = [...errors.values()].filter(({ message }) => message.startsWith('not sent'));
+  expect([errors.size, unsent.length]).toEqual([600, 344]);
+});
 
 test('a refusal of the second page does not hide that clear has cancelled tasks', async () => {
   refuseAfter(() => Response.json({ cleared: 5, next_cursor: 'c' }), 'forbidden');
