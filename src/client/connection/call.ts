@@ -147,11 +147,10 @@ export class Call {
         ? new Attempt(request, leftMs / shares, stays, this.#nowMs)
         : new Attempt(request, leftMs + waitMsOf(request), false, this.#nowMs);
     if (outcome.kind === 'unknown') attempt.addAge = outcome.addAge;
-    if (times === undefined) return attempt;
     // A client with several URLs marks all its writes. A session can't mark only one.
     attempt.isRepeatedWrite = outcome.kind === 'unconfirmed' && !link.canFailOver;
-    attempt.mustUseHttp = attempt.isRepeatedWrite || times['needs-http'] !== undefined || (times.closed ?? 0) > 1;
-    attempt.mayDrop = times.broken === undefined;
+    attempt.mustUseHttp = attempt.isRepeatedWrite || times?.['needs-http'] !== undefined || (times?.closed ?? 0) > 1;
+    attempt.mayDrop = times?.broken === undefined;
     return attempt;
   }
 
