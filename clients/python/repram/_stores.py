@@ -1,0 +1,116 @@
+"""What the stores for Django and `limits` share: one client per process, short timeouts, and the names of keys."""
+
+from __future__ import annotations
+
+import hashlib
+from itertools import islice
+from typing import Any, Callable, Dict, Hashable, Iterable, Iterator, List, Mapping, Optional, TypeVar, Union
+
+from ._arguments import MAX_KEY_BYTES, MAX_TTL, base_url
+from ._client import Repram, connect
+from ._errors import BadUsage, Refused
+from ._patience import TIMEOUT, Patience
+from ._results import Entry
+
+_T = TypeVar("_T")
+
+_HASH_PREFIX = "sha256:"
+_KEYS_AT_ONCE = 1000
+
+# The other options of `connect` would break the stores' promises.
+_OPTIONS = ("token", "ca_file", "secret", "discover")
+
+
+class Cluster:
+    """A client whose calls end before a visitor gives up."""
+
+    def __init__(self, client: Repram):
+        self.client = client
+        self._patience = Patience()
+
+    def run(self, call: Callable[..., _T], *arguments: object, timeout: float = TIMEOUT, **options: object) -> _T:
+        """Runs one of the client's calls."""
+        return self._patience.run(lambda: call(*arguments, **options), timeout)
+
+    def read(self, key: str, timeout: float = TIMEOUT) -> Optional[Entry]:
+        return self.run(self.client.get_entry, key, quorum=True, timeout=timeout)
+
+    def read_many(self, keys: Iterable[str], timeout: float = TIMEOUT) -> Dict[str, Entry]:
+        found: Dict[str, Entry] = {}
+        for batch in batches_of(keys):
+            found.update(self.run(self.client.get_many, batch, quorum=True, timeout=timeout))
+        return found
+
+    def write(self, call: Callable[..., _T], *arguments: object, ttl: Optional[float], **options: object) -> _T:
+        """
+        If the nodes refuse the TTL, this takes their limit instead, and the client warns. Failing every login is worse.
+        A TTL of `None` always takes the limit.
+        """
+        if ttl is not None:
+            try:
+                return self.run(call, *arguments, ttl=ttl, **options)
+            except Refused as error:
+                if error.code != "ttl_too_long":
+                    raise
+        return self.run(call, *arguments, ttl=ttl or MAX_TTL, exact_ttl=False, **options)
+
+    def delete(self, key: str) -> bool:
+        return self.run(self.client.delete, key, hold=False)
+
+    def delete_many(self, keys: Iterable[str]) -> None:
+        for batch in batches_of(keys):
+            for key in batch:
+                self.delete(key)
+
+    def delete_all(self, prefix: str) -> int:
+        """Returns the number of keys."""
+        keys = self._patience.run(lambda: list(self.client.keys(prefix)), TIMEOUT)
+        self.delete_many(keys)
+        return len(keys)
+
+
+_clusters: Dict[Hashable, Cluster] = {}
+
+
+def shared_cluster(nodes: Union[str, Iterable[str]], options: Mapping[str, Any]) -> Cluster:
+    """
+    Returns the same object for the same settings, because Django creates a cache object for every thread and every
+    async request. A forked child can go on using its parent's client.
+    """
+    for name in options:
+        if name not in _OPTIONS:
+            raise BadUsage(f"a store has no option {name!r}; it takes prefix, {', '.join(_OPTIONS)}")
+    given = nodes.split(",") if isinstance(nodes, str) else nodes
+    urls = tuple(base_url(node) for node in given if node)
+    settings = (urls, repr(sorted(options.items())))
+    if settings not in _clusters:
+        # `setdefault` is atomic. A client that loses the race has sent nothing yet.
+        _clusters.setdefault(settings, Cluster(connect(urls, timeout=TIMEOUT, **options)))
+    return _clusters[settings]
+
+
+def checked_prefix(name: str, prefix: object) -> str:
+    """With an empty prefix, clearing a store would delete every key in the cluster."""
+    if not isinstance(prefix, str) or not prefix:
+        raise BadUsage(f"{name} must be a non-empty string; got {prefix!r:.100}")
+    return prefix
+
+
+def hashed_key(prefix: str, name: str) -> str:
+    return prefix + _HASH_PREFIX + hashlib.sha256((prefix + name).encode(errors="surrogatepass")).hexdigest()
+
+
+def key_for(prefix: str, name: str) -> str:
+    """Hashes a name that is too long or isn't valid Unicode. So that none collide, it also hashes lookalike hashes."""
+    try:
+        fits = len((prefix + name).encode()) <= MAX_KEY_BYTES
+    except UnicodeEncodeError:
+        fits = False
+    return prefix + name if fits and not name.startswith(_HASH_PREFIX) else hashed_key(prefix, name)
+
+
+def batches_of(items: Iterable[_T]) -> Iterator[List[_T]]:
+    """Each batch gets its own timeout."""
+    rest = iter(items)
+    while batch := list(islice(rest, _KEYS_AT_ONCE)):
+        yield batch
