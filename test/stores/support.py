@@ -39,23 +39,25 @@ def eventually(holds):
         time.sleep(0.05)
 
 
-def live_voters(url):
-    with suppress(OSError), urllib.request.urlopen(f"{url}/v1/status", timeout=10) as response:
+def live_voters(url, token):
+    request = urllib.request.Request(f"{url}/v1/status", headers={"Authorization": f"Bearer {token}"} if token else {})
+    with suppress(OSError), urllib.request.urlopen(request, timeout=10) as response:
         return (json.load(response).get("voters") or {}).get("live")
 
 
 class Nodes:
     """A cluster of real nodes. They stop when the tests end."""
 
-    def __init__(self, count, *flags):
+    def __init__(self, count, *flags, token=None):
         ports = free_ports(count)
         self.urls = [f"http://127.0.0.1:{port}" for port in ports]
         self.hosts = ",".join(f"127.0.0.1:{port}" for port in ports)
         command = [which("node"), ROOT / "dist/node/cli/main.js", "--network", "private", "--host", "127.0.0.1"]
         command += ["--no-data-dir", "--log-level", "error", "--max-ttl", str(MAX_TTL), "--peers", self.hosts, *flags]
-        self.processes = [subprocess.Popen([*command, "--http-port", str(port)], env={}) for port in ports]
+        env = {"REPRAM_CLIENT_TOKEN": token, "REPRAM_CLUSTER_SECRET": uuid.uuid4().hex} if token else {}
+        self.processes = [subprocess.Popen([*command, "--http-port", str(port)], env=env) for port in ports]
         atexit.register(self.stop)
-        eventually(lambda: all(live_voters(url) == count for url in self.urls))
+        eventually(lambda: all(live_voters(url, token) == count for url in self.urls))
 
     def kill(self, index):
         self.processes[index].kill()

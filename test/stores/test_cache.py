@@ -154,7 +154,7 @@ class Cache(StoreTest):
 
     def test_a_small_node_with_a_token(self):
         token = "token-of-the-python-stores"
-        nodes = Nodes(1, "--max-storage-mb", "1", "--client-token", token)
+        nodes = Nodes(1, "--max-storage-mb", "1", token=token)
         self.addCleanup(nodes.stop)
         with self.assertRaises(Refused, msg="a missing token must not look like a miss"):
             cache_on(nodes).get("key")
@@ -167,7 +167,7 @@ class Cache(StoreTest):
             self.assertIsNone(small.get("key"))
             small.set("key", "old")
             self.assertEqual(small.set_many({"key": large, "small": 1}), ["key"])
-            self.assertFalse(small.add("key", large))
+            self.assertFalse(small.add("key", large + large))
         self.assertEqual(small.get_many(["key", "small"]), {"small": 1})
         # The value fits into the share that cache values leave to others.
         small._client.put("session", large)

@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -48,6 +49,12 @@ def timed(call):
 
 
 class Outages(unittest.TestCase):
+    def setUp(self):
+        self.logs = []
+
+    def logged(self):
+        return "".join(os.pread(log.fileno(), 100_000, 0).decode(errors="replace") for log in self.logs)
+
     def serve(self, nodes, app):
         """Returns the port. `--preload` forks the workers after the app has been loaded."""
         with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -55,7 +62,11 @@ class Outages(unittest.TestCase):
             command += ["--log-level", "error", "--bind", f"fd://{listener.fileno()}", app]
             env = {"PYTHONPATH": str(ROOT / "clients/python"), "PYTHONDONTWRITEBYTECODE": "1"}
             env |= {"SECRET_KEY": "test", "REPRAM_URL": nodes.hosts}
-            server = subprocess.Popen(command, cwd=ROOT / "examples/django", env=env, pass_fds=[listener.fileno()])
+            # The expected errors of an outage would bury the results.
+            log = self.enterContext(tempfile.TemporaryFile())
+            self.logs.append(log)
+            folder = ROOT / "examples/django"
+            server = subprocess.Popen(command, cwd=folder, env=env, pass_fds=[listener.fileno()], stderr=log)
             self.addCleanup(server.wait)
             self.addCleanup(server.terminate)
             return listener.getsockname()[1]
@@ -73,12 +84,12 @@ class Outages(unittest.TestCase):
         nodes.kill(0)
         pages += visit_at_once(30, django, "/", cookie)
         hits += visit_at_once(15, flask)
-        self.assertEqual({page.status for page in pages}, {200})
+        self.assertEqual({page.status for page in pages}, {200}, self.logged())
         shown = [json.loads(page.body) for page in pages]
         self.assertEqual({each["user"] for each in shown}, {"ada"})
         self.assertEqual(len({each["report"] for each in shown}), 1)
         self.assertEqual(sorted(each["views"] for each in shown), list(range(1, 61)))
-        self.assertEqual(sorted(hit.status for hit in hits), [200] * 20 + [429] * 4)
+        self.assertEqual(sorted(hit.status for hit in hits), [200] * 20 + [429] * 4, self.logged())
 
         os.kill(nodes.processes[1].pid, signal.SIGSTOP)
         with ThreadPoolExecutor() as threads:

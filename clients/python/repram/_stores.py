@@ -3,22 +3,39 @@
 from __future__ import annotations
 
 import hashlib
+from functools import partial
 from itertools import islice
-from typing import Any, Callable, Dict, Hashable, Iterable, Iterator, List, Mapping, Optional, TypeVar, Union
+from typing import Any, Callable, Dict, Hashable, Iterable, List, Mapping, Optional, Tuple, TypeVar, Union
 
 from ._arguments import MAX_KEY_BYTES, MAX_TTL, base_url
 from ._client import Repram, connect
-from ._errors import BadUsage, Refused
+from ._errors import BadUsage, Full, Refused, TooLarge
+from ._many import KeysNotChanged
 from ._patience import TIMEOUT, Patience
 from ._results import Entry
 
 _T = TypeVar("_T")
 
 _HASH_PREFIX = "sha256:"
-_KEYS_AT_ONCE = 1000
+_READS_AT_ONCE = 250
 
 # The other options of `connect` would break the stores' promises.
 _OPTIONS = ("token", "ca_file", "secret", "discover")
+
+
+def _change_many(
+    call: Callable[..., object], keys: Iterable[str], tolerated: Tuple[type, ...] = (), **options: object
+) -> List[str]:
+    """Returns the keys with a tolerated error. Raises any other error as the call for a single key would."""
+    try:
+        call(keys, **options)
+        return []
+    except KeysNotChanged as failure:
+        errors = failure.errors
+    for error in errors.values():
+        if not isinstance(error, tolerated):
+            raise error
+    return list(errors)
 
 
 class Cluster:
@@ -28,17 +45,19 @@ class Cluster:
         self.client = client
         self._patience = Patience()
 
-    def run(self, call: Callable[..., _T], *arguments: object, timeout: float = TIMEOUT, **options: object) -> _T:
+    def run(self, call: Callable[..., _T], *arguments: object, **options: object) -> _T:
         """Runs one of the client's calls."""
-        return self._patience.run(lambda: call(*arguments, **options), timeout)
+        return self._patience.run(lambda: call(*arguments, **options), TIMEOUT)
 
     def read(self, key: str, timeout: float = TIMEOUT) -> Optional[Entry]:
-        return self.run(self.client.get_entry, key, quorum=True, timeout=timeout)
+        return self._patience.run(lambda: self.client.get_entry(key, quorum=True, timeout=timeout), timeout)
 
     def read_many(self, keys: Iterable[str], timeout: float = TIMEOUT) -> Dict[str, Entry]:
+        """Each batch gets its own timeout."""
         found: Dict[str, Entry] = {}
-        for batch in batches_of(keys):
-            found.update(self.run(self.client.get_many, batch, quorum=True, timeout=timeout))
+        rest = iter(keys)
+        while batch := list(islice(rest, _READS_AT_ONCE)):
+            found |= self._patience.run(partial(self.client.get_many, batch, quorum=True, timeout=timeout), timeout)
         return found
 
     def write(self, call: Callable[..., _T], *arguments: object, ttl: Optional[float], **options: object) -> _T:
@@ -54,17 +73,19 @@ class Cluster:
                     raise
         return self.run(call, *arguments, ttl=ttl or MAX_TTL, exact_ttl=False, **options)
 
+    def cache_many(self, values: Mapping[str, bytes], ttl: Optional[float]) -> List[str]:
+        """Returns the keys whose values didn't fit."""
+        return self.write(_change_many, self.client.put_many, values, ttl=ttl, cache=True, tolerated=(Full, TooLarge))
+
     def delete(self, key: str) -> bool:
         return self.run(self.client.delete, key, hold=False)
 
     def delete_many(self, keys: Iterable[str]) -> None:
-        for batch in batches_of(keys):
-            for key in batch:
-                self.delete(key)
+        self.run(_change_many, self.client.delete_many, keys, hold=False)
 
     def delete_all(self, prefix: str) -> int:
         """Returns the number of keys."""
-        keys = self._patience.run(lambda: list(self.client.keys(prefix)), TIMEOUT)
+        keys = self.run(lambda: list(self.client.keys(prefix)))
         self.delete_many(keys)
         return len(keys)
 
@@ -107,10 +128,3 @@ def key_for(prefix: str, name: str) -> str:
     except UnicodeEncodeError:
         fits = False
     return prefix + name if fits and not name.startswith(_HASH_PREFIX) else hashed_key(prefix, name)
-
-
-def batches_of(items: Iterable[_T]) -> Iterator[List[_T]]:
-    """Each batch gets its own timeout."""
-    rest = iter(items)
-    while batch := list(islice(rest, _KEYS_AT_ONCE)):
-        yield batch

@@ -24,7 +24,9 @@ __all__ = ["RepramCache"]
 
 _MISSING = object()
 
-_log = logging.getLogger("repram")
+
+def _warn_about(name: str) -> None:
+    logging.getLogger("repram").warning("repram: did not cache %r: it is too large, or the nodes are full", name)
 
 
 def _has_ended(ttl: Optional[float]) -> bool:
@@ -85,36 +87,27 @@ class RepramCache(BaseCache):
         return {key: value for key, value in values.items() if value is not _MISSING}
 
     def set(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: Optional[int] = None) -> None:
-        name = self._key(key, version)
-        ttl = self._ttl(timeout)
-        if _has_ended(ttl):
-            self._cluster.delete(name)
-        else:
-            self._put(name, encode(name, value), ttl)
-
-    def _put(self, name: str, body: bytes, ttl: Optional[float]) -> bool:
-        """Returns `False` if the value doesn't fit. A full cache must not fail the page, or keep an outdated value."""
-        try:
-            self._cluster.write(self._client.put, name, body, ttl=ttl, cache=True)
-            return True
-        except (Full, TooLarge) as error:
-            _log.warning("repram: did not cache %r: %s", name, error)
-        # Most refused keys are new, and a read is cheaper than a delete.
-        if self._cluster.run(self._client.exists, name, quorum=True):
-            self._cluster.delete(name)
-        return False
+        self._set_many({key: value}, timeout, version)
 
     def set_many(
         self, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: Optional[int] = None
     ) -> List[Any]:
         """Returns the keys whose values didn't fit."""
+        return self._set_many(data, timeout, version)
+
+    def _set_many(self, data: Mapping[Any, Any], timeout: Any, version: Optional[int]) -> List[Any]:
+        """A full cache must not fail the page, or keep an outdated value."""
         ttl = self._ttl(timeout)
         if _has_ended(ttl):
             self.delete_many(data, version)
             return []
         keys_by_name = {self._key(key, version): key for key in data}
         bodies = {name: encode(name, data[key]) for name, key in keys_by_name.items()}
-        return [keys_by_name[name] for name, body in bodies.items() if not self._put(name, body, ttl)]
+        refused = self._cluster.cache_many(bodies, ttl)
+        if refused:
+            _warn_about(refused[0])
+            self._cluster.delete_many(refused)
+        return [keys_by_name[name] for name in refused]
 
     def add(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: Optional[int] = None) -> bool:
         name = self._key(key, version)
@@ -123,8 +116,8 @@ class RepramCache(BaseCache):
             return not is_genuine(self._read_any(name))
         try:
             return self._add(name, encode(name, value), ttl)
-        except (Full, TooLarge) as error:
-            _log.warning("repram: did not cache %r: %s", name, error)
+        except (Full, TooLarge):
+            _warn_about(name)
             return False
 
     def _add(self, name: str, body: bytes, ttl: Optional[float]) -> bool:
