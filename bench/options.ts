@@ -18,6 +18,7 @@ import { commitOf } from './release/builds.js';
 import { COMPARED } from './rivals/comparison.js';
 import { sizes } from './rivals/sizes.js';
 import { RAW_TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
+import { django } from './site/django.js';
 import { site } from './site/site.js';
 import { slow } from './slow/slow.js';
 import { tls } from './tls.js';
@@ -52,6 +53,7 @@ const TARGETS: readonly TargetMeasurement[] = [
   locks,
   jobs,
   site,
+  django,
   ...CONTENTION,
   ...FAILOVER,
   slow,

@@ -115,7 +115,7 @@ const python: TargetMeasurement = {
   },
 };
 
-function skipped({ id }: TargetMeasurement, why: string): MeasurementResult {
+export function skipped({ id }: TargetMeasurement, why: string): MeasurementResult {
   return { id, title: `skipped ${id}: ${why}`, subjects: [], rows: [] };
 }
 
