@@ -3,6 +3,7 @@
 import os
 import time
 
+import repram.limits  # noqa: F401 (registers repram://)
 from django.conf import settings
 from django.core.cache import cache
 from django.core.wsgi import get_wsgi_application
@@ -11,8 +12,6 @@ from django.urls import path
 from limits import parse
 from limits.storage import storage_from_string
 from limits.strategies import FixedWindowRateLimiter
-
-import repram.limits  # noqa: F401 (registers repram://)
 
 URL = os.environ["STORE_URL"]
 VALUE = "x" * 1024

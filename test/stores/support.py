@@ -16,7 +16,6 @@ from shutil import which
 import django
 from django.conf import settings
 from django.test import override_settings
-
 from repram import connect
 
 ROOT = Path(__file__).parents[2]

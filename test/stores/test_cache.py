@@ -9,10 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from django.core.cache import CacheKeyWarning, cache, caches
 from django.test import override_settings
-from support import MAX_TTL, Nodes, StoreTest, cache_settings
-
 from repram import MAX_VALUE_BYTES, BadUsage, Refused
 from repram.django_cache import RepramCache
+from support import MAX_TTL, Nodes, StoreTest, cache_settings
 
 SECRET = "repram-secret-" + "1" * 64
 

@@ -5,14 +5,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import repram.limits
 from django.core.cache import cache
 from limits import parse
 from limits.errors import StorageError
 from limits.storage import storage_from_string
 from limits.strategies import FixedWindowRateLimiter, SlidingWindowCounterRateLimiter
 from support import StoreTest
-
-import repram.limits
 
 LIMIT = parse("10/minute")
 
@@ -78,4 +77,6 @@ class Limits(StoreTest):
 
     def test_https(self):
         storage = storage_from_string("repram+https://127.0.0.1:1,127.0.0.1:2")
-        self.assertEqual(list(storage._client._calls.nodes.members.given), ["https://127.0.0.1:1", "https://127.0.0.1:2"])
+        self.assertEqual(
+            list(storage._client._calls.nodes.members.given), ["https://127.0.0.1:1", "https://127.0.0.1:2"]
+        )

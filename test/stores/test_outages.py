@@ -15,11 +15,10 @@ from contextlib import closing
 from typing import NamedTuple
 
 from limits.storage import storage_from_string
-from support import ROOT, Nodes, cache_settings, eventually
-
 from repram import ClientError
 from repram.django_cache import RepramCache
 from repram.limits import RepramStorage
+from support import ROOT, Nodes, cache_settings, eventually
 
 # One timeout of 7 s and a miss, with room for a busy machine. Two such timeouts would exceed it.
 PAGE_SECONDS = 13

@@ -9,9 +9,8 @@ from django.core import signing
 from django.core.cache import cache
 from django.core.exceptions import ImproperlyConfigured
 from django.test import override_settings
-from support import MAX_TTL, StoreTest
-
 from repram.django_sessions import SessionStore
+from support import MAX_TTL, StoreTest
 
 
 def saved(**data):

@@ -85,7 +85,7 @@ class RepramStorage(Storage, SlidingWindowCounterSupport, TimestampedSlidingWind
         return self._key(previous), self._key(current)
 
     def acquire_sliding_window_entry(self, key: str, limit: int, expiry: int, amount: int = 1) -> bool:
-        """The nodes check the limit as they count, so concurrent hits can't pass it, and a refused hit costs nothing."""
+        """The nodes check the limit as they count, so concurrent hits cannot pass it."""
         at = time.time()
         previous, current = self._window_keys(key, expiry, at)
         allowed = limit - floor(_count_in(self._cluster.read(previous)) * _rest_of_window(expiry, at) / expiry)
