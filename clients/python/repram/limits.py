@@ -98,7 +98,8 @@ class RepramStorage(Storage, SlidingWindowCounterSupport, TimestampedSlidingWind
         previous, current = self._window_keys(key, expiry, at)
         entries = self._cluster.read_many([previous, current])
         before = _count_in(entries.get(previous))
-        rest = _rest_of_window(expiry, at)
+        # The limiter adds this to the current time, so it must not include the time of the read.
+        rest = max(0.0, _rest_of_window(expiry, at) - (time.time() - at))
         return before, rest if before else 0.0, _count_in(entries.get(current)), rest + expiry
 
     def clear_sliding_window(self, key: str, expiry: int) -> None:
