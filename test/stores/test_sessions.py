@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import pickle
 from datetime import timedelta
 
 from django.contrib.sessions.backends.base import CreateError, UpdateError
@@ -90,6 +91,13 @@ class Sessions(StoreTest):
             self.client.put(self.stored_key(session), forged)
             with self.assertLogs("django.security.SuspiciousSession"):
                 self.assertTrue(loaded(session).is_empty())
+
+    def test_a_session_of_another_serializer_is_missing(self):
+        session = saved(user="ada")
+        key = self.stored_key(session)
+        self.client.put(key, signing.dumps({"user": "ada"}, salt=key, serializer=lambda: pickle))
+        with self.assertLogs("django.security.SuspiciousSession"):
+            self.assertTrue(loaded(session).is_empty())
 
     def test_the_cache_must_be_ours(self):
         with override_settings(CACHES={"default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}}):

@@ -65,15 +65,19 @@ class SessionStore(SessionBase):
         return hashed_key(self._prefix, session_key)
 
     def load(self) -> Dict[str, Any]:
+        entry = None
         if self.session_key is not None:
-            key = self._key(self.session_key)
+            with suppress(NotReadable):
+                entry = self._cluster.read(self._key(self.session_key))
+        if entry is not None:
             try:
-                if entry := self._cluster.read(key):
-                    data: Dict[str, Any] = signing.loads(entry.text(), salt=key, serializer=self.serializer)
-                    self._stored = _Stored(key, self.serializer().dumps(data), entry.version)
-                    return data
-            except (signing.BadSignature, NotReadable):
+                data: Dict[str, Any] = signing.loads(entry.text(), salt=entry.key, serializer=self.serializer)
+            except Exception:
+                # A serializer can raise anything for the data of an earlier one. The visitor needs a new session.
                 logging.getLogger("django.security.SuspiciousSession").warning("Session data corrupted")
+            else:
+                self._stored = _Stored(entry.key, self.serializer().dumps(data), entry.version)
+                return data
         self._session_key = None
         return {}
 
