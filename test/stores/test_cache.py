@@ -166,7 +166,8 @@ class Cache(StoreTest):
             self.assertIsNone(small.get("key"))
             small.set("key", "old")
             self.assertEqual(small.set_many({"key": large, "small": 1}), ["key"])
-            self.assertFalse(small.add("key", large + large))
+            self.assertFalse(small.add("key", large))
+            self.assertEqual(small.get_or_set("key", large), large)
         self.assertEqual(small.get_many(["key", "small"]), {"small": 1})
         # The value fits into the share that cache values leave to others.
         small._client.put("session", large)

@@ -94,6 +94,8 @@ class Calls:
         # `None` leaves the hold to the node.
         self.hold: Optional[bool] = None
         self.force = False
+        # Whether conditional writes stop at the limit for caches, like a put with `cache`.
+        self.cache = False
 
     @property
     def name(self) -> Optional[str]:
@@ -116,7 +118,7 @@ class Calls:
         return self.under(replace(self.open, timeout=seconds, timeout_end=inf if per_request else now() + seconds))
 
     def using(self, **options: Optional[bool]) -> Calls:
-        """Like `under`, for the options `exact_ttl`, `quorum`, `hold` and `force`. `None` keeps our setting."""
+        """Like `under`, for the options `exact_ttl`, `quorum`, `hold`, `force` and `cache`. `None` keeps ours."""
         calls = self
         for name, value in options.items():
             if value is None or value is getattr(self, name):
@@ -417,6 +419,8 @@ class Calls:
             call.path = with_parameter(call.path, "hold=true" if self.hold else "hold=false")
         if self.force:
             call.path = with_parameter(call.path, "force=true")
+        if self.cache:
+            call.path = with_parameter(call.path, "cache=true")
         call.is_guarded = re.fullmatch('"[^"]*"', call.headers.get("If-Match", "")) is not None
         call.doubt_text = f"{call.changes!r} may or may not have been {what}"
         answer = await self.nodes.ask(call)

@@ -7,9 +7,10 @@ from functools import partial
 from itertools import islice
 from typing import Any, Callable, Dict, Hashable, Iterable, List, Mapping, Optional, Tuple, TypeVar, Union
 
-from ._arguments import MAX_KEY_BYTES, MAX_TTL, base_url
+from ._arguments import MAX_KEY_BYTES, MAX_TTL, base_url, lifetime
 from ._client import Repram, connect
 from ._errors import BadUsage, Full, Refused, TooLarge
+from ._io import run_blocking
 from ._many import KeysNotChanged
 from ._patience import TIMEOUT, Patience
 from ._results import Entry
@@ -76,6 +77,15 @@ class Cluster:
     def cache_many(self, values: Mapping[str, bytes], ttl: Optional[float]) -> List[str]:
         """Returns the keys whose values didn't fit."""
         return self.write(_change_many, self.client.put_many, values, ttl=ttl, cache=True, tolerated=(Full, TooLarge))
+
+    def cache_if(self, condition: Mapping[str, str], key: str, body: bytes, ttl: Optional[float]) -> bool:
+        """A `create` or `replace` that leaves room for other data, as `cache_many` does. `condition` has its header."""
+
+        def write(ttl: float, exact_ttl: Optional[bool] = None) -> object:
+            calls = self.client._calls.using(exact_ttl=exact_ttl, hold=False, cache=True)
+            return run_blocking(calls.write(key, body, lifetime(ttl), dict(condition)))
+
+        return self.write(write, ttl=ttl) is not None
 
     def delete(self, key: str) -> bool:
         return self.run(self.client.delete, key, hold=False)

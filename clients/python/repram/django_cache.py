@@ -121,11 +121,11 @@ class RepramCache(BaseCache):
             return False
 
     def _add(self, name: str, body: bytes, ttl: Optional[float]) -> bool:
-        while not self._cluster.write(self._client.create, name, body, ttl=ttl, hold=False):
+        while not self._cluster.cache_if({"If-None-Match": "*"}, name, body, ttl):
             entry = self._read_any(name)
             if is_genuine(entry):
                 return False
-            if entry and self._cluster.write(self._client.replace, name, body, ttl=ttl, etag=entry, hold=False):
+            if entry and self._cluster.cache_if({"If-Match": entry.version}, name, body, ttl):
                 break
         return True
 
