@@ -16,13 +16,15 @@ from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 
 from ._django_values import decode, encode, is_genuine
 from ._errors import Busy, ClientError, Full, NotReadable, TooLarge
-from ._patience import SHORT_TIMEOUT, is_unanswered
+from ._patience import SHORT_TIMEOUT, TIMEOUT, is_unanswered
 from ._results import Entry
 from ._stores import checked_prefix, key_for, shared_cluster
 
 __all__ = ["RepramCache"]
 
 _MISSING = object()
+# Busy nodes can need longer than the short timeout for more keys than this.
+_FEW_KEYS = 100
 
 
 def _warn_about(name: str) -> None:
@@ -77,8 +79,9 @@ class RepramCache(BaseCache):
 
     def get_many(self, keys: Iterable[Any], version: Optional[int] = None) -> Dict[Any, Any]:
         keys_by_name = {self._key(key, version): key for key in keys}
+        timeout = SHORT_TIMEOUT if len(keys_by_name) <= _FEW_KEYS else TIMEOUT
         try:
-            entries = self._cluster.read_many(keys_by_name, SHORT_TIMEOUT)
+            entries = self._cluster.read_many(keys_by_name, timeout)
         except ClientError as error:
             if not _is_miss(error):
                 raise
