@@ -1,6 +1,6 @@
 import { orElse } from '../basics/error.js';
-import { printable } from '../basics/text.js';
 import { isEncrypted } from '../client/http-api.js';
+import { visible } from './dom.js';
 import { bytes } from './format.js';
 
 /** Maximum number of bytes to display for a text value and for a binary value. */
@@ -31,10 +31,8 @@ export function shownValue(start: Uint8Array, size: number = start.length): Show
 /** An error message is meant to be read, so a stray byte doesn't hide the rest. Drops a command's color codes. */
 export function messageText(data: Uint8Array): string {
   if (isEncrypted(data)) return '(encrypted message)';
-  return new TextDecoder()
-    .decode(data)
-    .replace(/\p{Cc}\[[\d;]*m/gu, '')
-    .replace(/[^\t\n\r]+/g, printable);
+  const text = new TextDecoder().decode(data);
+  return visible(text.replace(/\p{Cc}\[[\d;]*m/gu, ''));
 }
 
 /** Unlike a message, a task or its result may really be binary. */

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { UnreadAnswers } from '../../network/http/answers.js';
 import { onceClosed, onceHalfClosed } from '../../network/http/connections.js';
-import { type ProxyOptions, trustedProxiesOf } from '../../network/http/forwarding.js';
+import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from '../../network/http/forwarding.js';
 import { BASE_HEADERS, corsHeaders, HEARTBEAT, replyText, STREAM_HEADERS } from '../../network/http/replies.js';
 import { clientAddress } from '../../network/http/request-admission.js';
 import { parameterIn } from '../../network/http/request-target.js';
@@ -28,7 +28,8 @@ export interface StreamOptions extends ProxyOptions {
  */
 export class EventStreams<Filter> {
   readonly #readers: string;
-  readonly #options: StreamOptions;
+  readonly #proxies: TrustedProxies;
+  readonly #unread: StreamOptions['unread'];
   readonly #refused;
   readonly #dropped;
   readonly #heartbeat: Ticker;
@@ -50,7 +51,8 @@ export class EventStreams<Filter> {
     onEmpty: () => void = () => undefined,
   ) {
     this.#readers = readers;
-    this.#options = options;
+    this.#proxies = trustedProxiesOf(options);
+    this.#unread = options.unread;
     this.#onEmpty = onEmpty;
     this.#heartbeat = new Ticker(clock, HEARTBEAT_MS, () => this.#sendHeartbeats());
     this.#refused = metrics.counter(
@@ -76,7 +78,7 @@ export class EventStreams<Filter> {
 
   /** Opens a stream, or responds with 503 if too many are open. `opening` returns the stream's first bytes. */
   serve(req: IncomingMessage, res: ServerResponse, filter: Filter, opening: () => Buffer): void {
-    const address = clientAddress(req, trustedProxiesOf(this.#options));
+    const address = clientAddress(req, this.#proxies);
     const refusal = this.#refusalOf(address);
     if (refusal !== undefined) {
       this.#refused.inc();
@@ -84,7 +86,7 @@ export class EventStreams<Filter> {
     }
     res.writeHead(200, [...BASE_HEADERS, ...STREAM_HEADERS, ...corsHeaders(req.headers.origin)]);
     if (req.method === 'HEAD') return void res.end();
-    const stream = new EventStream(res, this.#options.unread, opening(), () => this.#dropped.inc());
+    const stream = new EventStream(res, this.#unread, opening(), () => this.#dropped.inc());
     this.#streams.set(stream, { address, filter });
     this.#heartbeat.start();
     // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
