@@ -268,7 +268,7 @@ handover and flood take half of --runs. stall, freeze, kill and return take a th
 --only ${ALL_FAILOVER} selects ${FAILOVER.map(({ id }) => id).join(', ')}. They take a third of --runs, and print MISS if any run misses a target.
 
   --against REVISION      Build this git revision, and compare starts, idle nodes, reads, writes, locks, counters and queues.
-                          Takes about ten minutes on Linux, and exits with 1 if a cost has grown by more than the noise.
+                          Needs Linux, and exits with 1 if a cost has grown by more than the noise.
                           With --only ${QUEUES.join(',')}, it instead adds that revision and its client to their tables
   --revision REVISION     Without --only, compare this revision instead of the working tree
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without
@@ -311,7 +311,7 @@ Examples
   npm run bench -- --rivals --runs 1 --only http,get
   npm run bench -- --only create
 
-The figures are explained in docs/reference/performance.md.
+bench/README.md explains the method, and docs/reference/performance.md has the results.
 Exit codes: 0 success · 1 a node could not be started or measured, or a cost has grown · 2 usage error
 `;
 

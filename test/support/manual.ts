@@ -15,7 +15,7 @@ function readmesBelow(folder: string): string[] {
 
 /** Every Markdown page of the project, relative to its root. */
 export const PAGES: readonly string[] = [
-  ...['.', 'examples', 'test'].flatMap((folder) => markdownIn(folder, false)),
+  ...['.', 'bench', 'examples', 'test'].flatMap((folder) => markdownIn(folder, false)),
   ...markdownIn('docs', true),
   ...['examples', 'src'].flatMap(readmesBelow),
 ];
