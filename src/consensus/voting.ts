@@ -37,7 +37,7 @@ export interface VotingOptions extends ConditionalOptions {
  *
  * Each folder starts with an example: read `deciding/decider`, `memory/claims-memory`, `list/list-changer` and
  * `learning/right-to-vote`, in that order. `src/consensus/README.md` has the rules.
- * `ARCHITECTURE.md` defines this folder's terms, such as offer, block and rival.
+ * It also defines this folder's terms, such as offer, block and rival.
  */
 export class Voting {
   readonly registers: Registers;

@@ -7,9 +7,12 @@ import { anchorOf, PAGES } from '../support/manual.js';
 const ARCHITECTURE = 'ARCHITECTURE.md';
 const CORE = Object.keys(LAYERS).filter((folder) => LAYERS[folder]?.isCore);
 
+function proseOf(page: string): string {
+  return readFileSync(page, 'utf8').replace(/^ *```.*?^ *```/gms, '');
+}
+
 function findInProse(page: string, pattern: RegExp): string[] {
-  const prose = readFileSync(page, 'utf8').replace(/^ *```.*?^ *```/gms, '');
-  return [...prose.matchAll(pattern)].map(([, found = '']) => found);
+  return [...proseOf(page).matchAll(pattern)].map(([, found = '']) => found);
 }
 
 function anchorsOf(page: string): string[] {
@@ -30,8 +33,13 @@ test.each(CORE)('%s has a README, and the architecture page links to it', (folde
   expect(findInProse(ARCHITECTURE, /\]\(([^)]+)\)/g)).toContain(`${folder}/README.md`);
 });
 
-test('every path that the architecture page names exists', () => {
-  const paths = findInProse(ARCHITECTURE, /`([\w.-]+(?:\/[\w.-]+)+)`/g).filter((path) => !path.startsWith('dist/'));
+test('every path in the architecture page and in the walks through the code exists', () => {
+  const walks = PAGES.flatMap((page) =>
+    findInProse(page, /^## (?:Through the code|A node's state)\n(.*?)(?=^## |(?!.))/gms),
+  );
+  const text = [...walks, proseOf(ARCHITECTURE)].join('\n');
+  const named = [...text.matchAll(/`([\w.-]+(?:\/[\w.-]+)+)`/g)].map(([, path = '']) => path);
+  const paths = named.filter((path) => !path.startsWith('dist/'));
   const exists = (path: string) => [path, `src/${path}`, `src/${path}.ts`].some((name) => existsSync(name));
   expect(paths.length).toBeGreaterThan(50);
   expect(paths.filter((path) => !exists(path))).toEqual([]);

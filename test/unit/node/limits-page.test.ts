@@ -203,7 +203,7 @@ const REMEMBERED: readonly Row[] = [
   ['Message ids', budget('ids'), seconds(DEDUP_WINDOW_MS)],
   ['Versions of expired values', MAX_EXPIRED_VERSIONS, mib(MAX_EXPIRED_TEXT_BYTES)],
   [
-    '[Provisioner](docs/operate/healing.md#write-a-provisioner) output',
+    '[Provisioner](../../docs/operate/healing.md#write-a-provisioner) output',
     kib(MAX_OUTPUT_BYTES),
     kib(MAX_ANSWER_BYTES),
     MAX_CHARACTERS,
@@ -220,7 +220,7 @@ describe.each([
   ['docs/reference/limits.md', LIMITS],
   ['docs/reference/wire.md', BETWEEN_NODES],
   ['src/wire/README.md', BETWEEN_MEMBERS],
-  ['ARCHITECTURE.md', REMEMBERED],
+  ['src/ports/README.md', REMEMBERED],
 ])('%s', (page, rows) => {
   const lines = readFileSync(page, 'utf8').split('\n');
 
