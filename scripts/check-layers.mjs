@@ -1,7 +1,8 @@
 // Checks the code in the current folder against lib/layers.mjs. Biome checks import cycles and the core's globals.
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { parseSync, Visitor } from 'rolldown/utils';
+import { codeFilesIn } from './lib/code-files.mjs';
 import { FLOORS, LAYERS, STRICT_LAYER } from './lib/layers.mjs';
 
 /** @type {(path: string, folder: string) => boolean} */
@@ -13,7 +14,8 @@ const isIn = (path, folder) => path === folder || path.startsWith(`${folder}/`);
  * @returns {number | undefined} -1 if its folder isn't a floor, and `undefined` if the file is beside the floors
  */
 function floorOf(path, layer) {
-  const [floors = [], [, , folder, ...below]] = [FLOORS[layer], path.split('/')];
+  const floors = FLOORS[layer] ?? [];
+  const [, , folder, ...below] = path.split('/');
   if (below.length === 0) return layer === STRICT_LAYER ? floors.length : undefined;
   return below.length === 1 ? floors.indexOf(folder) : -1;
 }
@@ -35,7 +37,8 @@ function brokenRule(file, layer, specifier, isType) {
   const allowed = [layer, ...imports, ...(isType ? types : [])];
   if (!allowed.some((folder) => isIn(target, folder))) return `${layer} may import only from ${allowed.join(', ')}`;
   if (FLOORS[layer] === undefined || !isIn(target, layer)) return undefined;
-  const [own = Number.POSITIVE_INFINITY, theirs = -1] = [floorOf(file, layer), floorOf(target, layer)];
+  const own = floorOf(file, layer) ?? Number.POSITIVE_INFINITY;
+  const theirs = floorOf(target, layer) ?? -1;
   return theirs <= own ? undefined : `this floor may import only from ${FLOORS[layer].slice(0, own + 1).join(', ')}`;
 }
 
@@ -78,21 +81,8 @@ function violationsIn(file) {
   return violations;
 }
 
-/**
- * @param {string} folder
- * @returns {string[]}
- */
-function filesIn(folder) {
-  return readdirSync(folder, { withFileTypes: true })
-    .filter(({ name }) => name !== 'node_modules')
-    .flatMap((entry) => (entry.isDirectory() ? filesIn(`${folder}/${entry.name}`) : `${folder}/${entry.name}`));
-}
-
 const roots = new Set(Object.keys(LAYERS).map((layer) => layer.split('/')[0]));
-const violations = [...roots]
-  .flatMap(filesIn)
-  .filter((file) => /\.[cm]?[jt]s$/.test(file))
-  .flatMap(violationsIn);
+const violations = [...roots].flatMap(codeFilesIn).flatMap(violationsIn);
 if (violations.length > 0) {
   process.stderr.write(`${violations.join('\n')}\nThe layers are defined in scripts/lib/layers.mjs.\n`);
   process.exitCode = 1;

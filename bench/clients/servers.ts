@@ -24,11 +24,9 @@ export type UsePorts<T> = (ports: readonly number[], processes?: Servers['proces
 export function withCredentials<T>(use: (credentials: Credentials) => Promise<T>): Promise<T> {
   return withFolder((folder) => {
     execFileSync(process.execPath, [CLI, 'tls', 'init', '--nodes', LOOPBACK, '--out', folder], { stdio: 'ignore' });
-    const [caFile, cert, key] = [
-      join(folder, 'ca.crt'),
-      join(folder, `${LOOPBACK}.crt`),
-      join(folder, `${LOOPBACK}.key`),
-    ];
+    const caFile = join(folder, 'ca.crt');
+    const cert = join(folder, `${LOOPBACK}.crt`);
+    const key = join(folder, `${LOOPBACK}.key`);
     return use({ token: randomBytes(32).toString('hex'), caFile, cert, key });
   });
 }
@@ -95,10 +93,12 @@ export async function withOurNodes<T>(
 export function withNats<T>(secure: Credentials | undefined, use: UsePorts<T>): Promise<T> {
   return withFolder(async (folder) => {
     const all = await freePorts(2 * SERVERS);
-    const [ports, routes] = [all.slice(0, SERVERS), all.slice(SERVERS)];
+    const ports = all.slice(0, SERVERS);
+    const routes = all.slice(SERVERS);
     const tls = secure && { cert_file: secure.cert, key_file: secure.key, ca_file: secure.caFile };
     const commands = ports.map((port, index) => {
-      const [file, open] = [join(folder, `${port}.conf`), configOf(port, routes, index, folder)];
+      const file = join(folder, `${port}.conf`);
+      const open = configOf(port, routes, index, folder);
       const more = secure && { tls, authorization: { token: secure.token }, cluster: { ...open.cluster, tls } };
       writeFileSync(file, JSON.stringify({ ...open, ...more }));
       return [nats.template, '--config', file];

@@ -181,7 +181,8 @@ const scope: TargetMeasurement = {
   rivals: [],
   async run(_, ...how) {
     if (!isWrkInstalled()) return skipped(scope, NO_WRK);
-    const [plain, scoped] = ['plain'.padEnd(64, '0'), 'scoped'.padEnd(64, '0')];
+    const plain = 'plain'.padEnd(64, '0');
+    const scoped = 'scoped'.padEnd(64, '0');
     return withFolder((folder) => {
       const tokensFile = join(folder, 'tokens');
       writeFileSync(
@@ -201,7 +202,8 @@ const https: TargetMeasurement = {
   rivals: [],
   async run(_, ...how) {
     if (!isWrkInstalled()) return skipped(https, NO_WRK);
-    const [port, headers] = [await freePort(), await headersOfOurs()];
+    const port = await freePort();
+    const headers = await headersOfOurs();
     return withCredentials((tls) => {
       const order: BareOrder = { port, headers, body: Buffer.from(VALUE).toString(), tls };
       const bare = { label: 'bare node:https', template: 'node', url: `https://${LOOPBACK}:${port}`, token: tls.token };

@@ -29,7 +29,8 @@ let names = 0;
 /** Returns the milliseconds that each way takes for `count` new values or tasks. */
 async function timeBulk(client: Repram, port: number, count: number) {
   const name = `bulk-${names++}`;
-  const [written, imported] = [`${name}/written/`, `${name}/imported/`];
+  const written = `${name}/written/`;
+  const imported = `${name}/imported/`;
   const command = (...args: string[]): Promise<number> =>
     msOf(() =>
       promisify(execFile)(process.execPath, [CLI, ...args, '--url', `http://${LOOPBACK}:${port}`], { env: {} }),
@@ -40,7 +41,8 @@ async function timeBulk(client: Repram, port: number, count: number) {
   const rm = await command('rm', '--prefix', written, '--yes');
   expectCount('keys after rm', (await client.keys(written)).length, 0);
 
-  const [bytes, expiresAtMs] = [Buffer.from(TASK), Date.now() + HOUR_MS];
+  const bytes = Buffer.from(TASK);
+  const expiresAtMs = Date.now() + HOUR_MS;
   // An export is sorted by key.
   const keys = Array.from({ length: count }, (_, index) => imported + keyOf(index)).sort();
   const lines = [headerLine(Date.now()), ...keys.map((key) => valueLine({ key, bytes, expiresAtMs })), endLine(count)];
@@ -51,7 +53,8 @@ async function timeBulk(client: Repram, port: number, count: number) {
   });
   expectCount('imported keys', (await client.keys(imported)).length, count);
 
-  const [queue, tasks] = [client.queue(name), keys.map(() => ({ value: TASK }))];
+  const queue = client.queue(name);
+  const tasks = keys.map(() => ({ value: TASK }));
   const addMany = await msOf(() => queue.addMany(tasks));
   expectCount('added tasks', (await queue.stats()).waiting, count);
   return { puts, rm, import: restore, addMany };
@@ -74,7 +77,8 @@ async function connectStores(system: ClientSetup['system'], port: number): Promi
     const store = async (name: string) => new (await import(`${PACKAGE}/${name}`)).RepramStore(client);
     return Promise.all([store('keyv'), store('express-session')]);
   }
-  const [require, url] = [createRequire(import.meta.url), `redis://${LOOPBACK}:${port}`];
+  const require = createRequire(import.meta.url);
+  const url = `redis://${LOOPBACK}:${port}`;
   const client = await require('redis').createClient({ url }).connect();
   return [new (require('@keyv/redis').default)(url), new (require('connect-redis').RedisStore)({ client })];
 }

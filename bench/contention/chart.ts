@@ -5,14 +5,19 @@ import type { MeasurementResult } from '../measurement.js';
 export const CHARTED: readonly string[] = ['freeze', 'kill'];
 
 const TITLE = 'Longest pause of locks when one of three servers fails';
-const [WIDTH, MARGIN, LABEL_WIDTH, BAR_WIDTH, ROW_HEIGHT] = [680, 16, 120, 460, 26];
+const WIDTH = 680;
+const MARGIN = 16;
+const LABEL_WIDTH = 120;
+const BAR_WIDTH = 460;
+const ROW_HEIGHT = 26;
 
 function text(x: number, y: number, content: string, attributes = ''): string {
   return `<text x="${x}" y="${y}"${attributes}>${content.replaceAll('&', '&amp;').replaceAll('<', '&lt;')}</text>`;
 }
 
 function bar(y: number, label: string, ms: number, longestMs: number, isOurs: boolean): readonly string[] {
-  const [x, width] = [MARGIN + LABEL_WIDTH, Math.ceil((BAR_WIDTH * ms) / longestMs)];
+  const x = MARGIN + LABEL_WIDTH;
+  const width = Math.ceil((BAR_WIDTH * ms) / longestMs);
   return [
     text(MARGIN, y, isOurs ? 'repram-node' : label),
     `<rect x="${x}" y="${y - 14}" width="${width}" height="18" fill="${isOurs ? '#17705a' : '#a9aeb4'}"/>`,

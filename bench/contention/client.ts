@@ -102,7 +102,8 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
         if (turns === 0) throw new Error(`no handover in ${scale} s with ${count} waiters`);
         return 1000 / turns;
       };
-      const [few, many] = [await msWith(CLIENTS), await msWith(clients.length)];
+      const few = await msWith(CLIENTS);
+      const many = await msWith(clients.length);
       return { few, many, ratio: many / few };
     };
   },
@@ -134,7 +135,8 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
       const clients = await connectOurs(FLOOD_CLIENTS);
       const many = await increments(clients, 8000, 20 * scale);
       await Promise.all(clients.map((fresh) => fresh.close()));
-      const [unknown, failed] = [few.unknown + many.unknown, few.failed + many.failed];
+      const unknown = few.unknown + many.unknown;
+      const failed = few.failed + many.failed;
       return { few: few.rate, many: many.rate, ratio: many.rate / few.rate, unknown, failed };
     }),
   freeze: async () => (scale) => lockPause(setup, 3 * scale, 'freeze'),

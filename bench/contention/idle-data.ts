@@ -54,7 +54,8 @@ async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
     const ready = msOf(() => other.restart(cluster.seedsFor(other)).then(() => untilReady(other)));
     let calls = 0;
     const raiseIdle = async (): Promise<void> => {
-      const [key, expected] = [`counter/${calls % count}`, 2 + Math.floor(calls++ / count)];
+      const key = `counter/${calls % count}`;
+      const expected = 2 + Math.floor(calls++ / count);
       if ((await client.increment(key)).value !== expected) throw new Error(`${key} has lost its count`);
     };
     const settled = ready.then(() => delay(3000));

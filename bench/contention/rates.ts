@@ -87,7 +87,8 @@ export async function bullQueue(port: number): Promise<BatchQueue> {
 export async function jetStreamQueue(port: number, replicas: number): Promise<BatchQueue> {
   const connection = await (await import('nats')).connect({ servers: `${LOOPBACK}:${port}` });
   await createNatsQueue(connection, replicas);
-  const [stream, { streams }] = [connection.jetstream(), await connection.jetstreamManager()];
+  const stream = connection.jetstream();
+  const { streams } = await connection.jetstreamManager();
   const consumer = await stream.consumers.get(NAME, NAME);
   const add = (): Promise<unknown> => stream.publish(NAME, TASK);
   const size = async (): Promise<number> => (await streams.info(NAME)).state.messages;
@@ -99,7 +100,8 @@ export async function jetStreamQueue(port: number, replicas: number): Promise<Ba
     async work(count, slots) {
       const ms = await msOf(async () => {
         const messages = await consumer.consume({ max_messages: slots });
-        const [incoming, fetching] = [messages[Symbol.asyncIterator](), new Gate(1)];
+        const incoming = messages[Symbol.asyncIterator]();
+        const fetching = new Gate(1);
         await concurrently(count, slots, async () => {
           const { done, value } = await fetching.pass(() => incoming.next());
           if (done || !(await value.ackAck())) throw new Error('the task was not finished');
@@ -152,7 +154,8 @@ export async function sumOver<Client, Id extends string>(
 /** Uses each client of one queue for an equal share of the tasks. */
 export async function allQueueRates(queues: readonly BatchQueue[], scale: number): Promise<Sample> {
   const batches = Math.ceil((48 * scale) / queues.length);
-  const [many, few] = [batches * AT_ONCE, batches * 10];
+  const many = batches * AT_ONCE;
+  const few = batches * 10;
   const ms = await sumOver(queues, async (queue) => {
     const time = (calls: number, atOnce: number, call: () => Promise<unknown>): Promise<number> =>
       msOf(() => concurrently(calls, atOnce, async () => void (await call())));
@@ -215,7 +218,9 @@ export async function onNewKeys(
   seconds: number,
   call: (key: string) => Promise<unknown>,
 ): Promise<Record<'rate' | 'unknown' | 'failed', number>> {
-  let [done, unknown, failed] = [0, 0, 0];
+  let done = 0;
+  let unknown = 0;
+  let failed = 0;
   const endMs = performance.now() + 1000 * seconds;
   const run = async (): Promise<void> => {
     while (performance.now() < endMs) {

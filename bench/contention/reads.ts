@@ -63,11 +63,15 @@ async function connectValues(system: ClientSetup['system'], port: number): Promi
   };
 }
 
-let [keys, versions] = [OLD_KEYS, 0];
+let keys = OLD_KEYS;
+let versions = 0;
 
 /** Returns the milliseconds of each load, and how many reads missed a write that was confirmed before they started. */
 export async function timeReads({ reader, writer }: ReadRoute, scale: number) {
-  let [outdated, writes, reads, confirmed] = [0, 0, 0, 0];
+  let outdated = 0;
+  let writes = 0;
+  let reads = 0;
+  let confirmed = 0;
   const read = async (key: string, expected: number): Promise<void> => {
     if ((await reader.read(key)) < expected) outdated++;
   };

@@ -42,7 +42,8 @@ export async function updateTurns(
   const raises = await Promise.all(Array.from({ length: clients }, (_, at) => connect(ports, at)));
   let total = 0;
   return async (count) => {
-    let [left, highest] = [count, 0];
+    let left = count;
+    let highest = 0;
     const run = async (raise: Raise): Promise<void> => {
       while (left-- > 0) {
         const value = (await raise()) ?? 0;

@@ -14,9 +14,11 @@ let watches = 0;
 
 /** Each client writes `count` keys while the next one watches. Both times start when `put` is called. */
 export async function watchDelay(clients: readonly Repram[], count: number): Promise<Sample> {
-  const [writeMs, heardMs]: [number[], number[]] = [[], []];
+  const writeMs: number[] = [];
+  const heardMs: number[] = [];
   for (const [at, writer] of clients.entries()) {
-    const [watcher, prefix] = [clients[(at + 1) % clients.length] as Repram, `watched-${watches++}/`];
+    const watcher = clients[(at + 1) % clients.length] as Repram;
+    const prefix = `watched-${watches++}/`;
     const signal = AbortSignal.timeout(TIMEOUT_MS + 10 * count * PAUSE_MS);
     const changes = watcher.watch(prefix, { existing: true, signal });
     const hear = async (key: string): Promise<void> => {
@@ -38,6 +40,7 @@ export async function watchDelay(clients: readonly Repram[], count: number): Pro
     }
     await changes.return();
   }
-  const [write, heard] = [median(writeMs), median(heardMs)];
+  const write = median(writeMs);
+  const heard = median(heardMs);
   return { write, heard, ratio: heard / write };
 }

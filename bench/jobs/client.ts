@@ -19,7 +19,8 @@ function clientAt(index: number): JobClient {
 async function incrementsPerSecond(seconds: number, callers: number): Promise<number> {
   const before = await clientAt(0).increment();
   const { length: servers } = setup.ports;
-  let [calls, elapsedMs] = [0, 0];
+  let calls = 0;
+  let elapsedMs = 0;
   for (let shift = 0; shift < servers; shift++) {
     const endMs = performance.now() + (1000 * seconds) / servers;
     const call = async (caller: number): Promise<void> => {

@@ -100,7 +100,8 @@ function backlogs(run: Run): Promise<Rows> {
       }
       return ownRowsOf(run, figures, async (seconds) => {
         const order = { load: 'take', size: seconds * TAKES } as const;
-        const [takeShort, takeLong] = [await short(order), await long(order)];
+        const takeShort = await short(order);
+        const takeLong = await long(order);
         return { takeShort, takeLong, takeRatio: takeLong / takeShort };
       });
     }),

@@ -52,7 +52,8 @@ export async function createNatsQueue(connection: import('nats').NatsConnection,
   const { AckPolicy, RetentionPolicy, StorageType } = await import('nats');
   const create = async (): Promise<boolean> => {
     const { streams, consumers } = await connection.jetstreamManager();
-    const [retention, storage] = [RetentionPolicy.Workqueue, StorageType.Memory];
+    const retention = RetentionPolicy.Workqueue;
+    const storage = StorageType.Memory;
     await streams.add({ name: NAME, subjects: [NAME], retention, storage, num_replicas: replicas });
     await consumers.add(NAME, { durable_name: NAME, ack_policy: AckPolicy.Explicit });
     return true;
@@ -64,14 +65,17 @@ export async function createNatsQueue(connection: import('nats').NatsConnection,
 async function nats(ports: readonly number[], client: number): Promise<JobClient> {
   const { connect, StorageType } = await import('nats');
   const connection = await connect({ servers: [...addressesOf(ports, client)], noRandomize: true });
-  const [stream, storage, replicas] = [connection.jetstream(), StorageType.Memory, ports.length];
+  const stream = connection.jetstream();
+  const storage = StorageType.Memory;
+  const replicas = ports.length;
   // Direct reads could return an old value from a follower.
   const openBucket = () => stream.views.kv(COUNTER, { storage, replicas, allow_direct: false });
   if (client === 0) {
     await createNatsQueue(connection, replicas);
     await eventually(async () => (await (await openBucket()).put(COUNTER, '0')) > 0, 'the bucket', 60_000, 500);
   }
-  const [bucket, consumer] = [await openBucket(), await stream.consumers.get(NAME, NAME)];
+  const bucket = await openBucket();
+  const consumer = await stream.consumers.get(NAME, NAME);
   return {
     async increment() {
       const entry = await bucket.get(COUNTER);

@@ -21,7 +21,8 @@ export function withBuild<T>(commit: string | undefined, use: (build: Build) => 
   const build = (folder: string, program: string, ...args: readonly string[]): Promise<T> => {
     process.stderr.write(`building ${commit ?? 'the working tree'}\n`);
     execFileSync(program, args, { stdio: ['ignore', 'ignore', 'inherit'] });
-    const [cli, client] = [resolve(folder, 'dist/node/cli/main.js'), resolve(folder, 'dist/client/node.js')];
+    const cli = resolve(folder, 'dist/node/cli/main.js');
+    const client = resolve(folder, 'dist/client/node.js');
     return use({ ...kindOf(`node ${relative('.', cli)}`), cli, client });
   };
   if (commit === undefined) return build('.', process.execPath, 'scripts/build.mjs');

@@ -133,7 +133,8 @@ async function runTurn(
   }
   const targets = isSpread ? nodes : nodes.slice(0, 1);
   const clients = Array.from({ length: callers }, () => targets.map(({ port }) => new RawConnection(port)));
-  let [next, failed] = [turn * calls, 0];
+  let next = turn * calls;
+  let failed = 0;
   const work = async (own: readonly RawConnection[]): Promise<void> => {
     while (next < (turn + 1) * calls) {
       const client = own[next % own.length] as RawConnection;
@@ -143,7 +144,8 @@ async function runTurn(
     }
   };
   try {
-    const [beforeMs, startMs] = [cpuMsOf(nodes), performance.now()];
+    const beforeMs = cpuMsOf(nodes);
+    const startMs = performance.now();
     await Promise.all(clients.map(work));
     const elapsedMs = performance.now() - startMs;
     if (failed > 0) process.stderr.write(`${build} failed ${failed} of ${calls} calls (${title})\n`);

@@ -23,7 +23,8 @@ export function verdictOn(pairs: readonly Pair[]): Verdict {
     .sort((a, b) => a - b);
   if (ratios.length === 0 || !ratios.every(Number.isFinite)) throw new RangeError('a cost could not be measured');
   const outliers = Math.floor(ratios.length / 6);
-  const [low = 1, high = 1] = [ratios[outliers], ratios.at(-1 - outliers)];
+  const low = ratios[outliers] ?? 1;
+  const high = ratios.at(-1 - outliers) ?? 1;
   const gain = high < 1 / SAME_BUILD ? 'better' : 'same';
   return { ratio: median(ratios), spread: [low, high], change: low > SAME_BUILD ? 'WORSE' : gain };
 }

@@ -45,7 +45,8 @@ async function ownRound(port: number): Promise<Round> {
 }
 
 async function etcdRound(port: number): Promise<Round> {
-  const [values, lock] = [await etcdValues(port), await etcdLocks(port, 30_000)];
+  const values = await etcdValues(port);
+  const lock = await etcdLocks(port, 30_000);
   return async (time) => {
     const key = randomUUID();
     await time('put', () => values.write(key, 'x'));

@@ -55,7 +55,8 @@ async function natsClient(ports: readonly number[], at: number): Promise<Client>
   return {
     put: (key) => bucket.put(key, VALUE),
     async follow(prefix) {
-      const [copy, changes] = [new Map<string, Uint8Array>(), await bucket.watch({ key: `${prefix}>` })];
+      const copy = new Map<string, Uint8Array>();
+      const changes = await bucket.watch({ key: `${prefix}>` });
       void (async () => {
         for await (const { key, value } of changes) copy.set(key, value);
       })();
@@ -73,7 +74,8 @@ interface Fleet {
 }
 
 function withFleet<T>({ id }: System, followers: number, use: (fleet: Fleet) => Promise<T>): Promise<T> {
-  const [isNats, relay] = [id === nats.id, new CountingRelay()];
+  const isNats = id === nats.id;
+  const relay = new CountingRelay();
   const clients: Client[] = [];
   const connect: typeof ourClient = async (ports, at) => {
     const client = await (isNats ? natsClient : ourClient)(ports, at);
@@ -91,7 +93,8 @@ function withFleet<T>({ id }: System, followers: number, use: (fleet: Fleet) => 
     let written = 0;
     const nextKey = () => keyOf(FOLLOWERS * KEYS_A_PREFIX + (written++ % ((PREFIXES - FOLLOWERS) * KEYS_A_PREFIX)));
     const write: Fleet['write'] = async (count) => {
-      const [seconds, { bytes }] = [cpuSecondsOf(members.processes), relay];
+      const seconds = cpuSecondsOf(members.processes);
+      const { bytes } = relay;
       await concurrently(count, AT_ONCE, async () => void (await writer.put(nextKey())));
       await delay(SETTLE_MS);
       return {
@@ -128,7 +131,8 @@ const FIGURES: readonly Figure[] = [
 ];
 
 async function turn({ followed, alone }: Pair, count: number): Promise<Sample> {
-  const [{ micros }, cost] = [await alone.write(count), await followed.write(count)];
+  const { micros } = await alone.write(count);
+  const cost = await followed.write(count);
   return { start: followed.startBytes / 2 ** 20, unrelated: cost.bytes, alone: micros, members: cost.micros / micros };
 }
 

@@ -203,7 +203,8 @@ const PARTS: readonly Part[] = [
       ratio('transient', "  the transient's CPU ÷ that", 0.6),
     ],
     async turn({ direct, measured }, scale) {
-      const [{ members }, many] = [await direct('put', scale * WRITES), await measured('put', scale * WRITES)];
+      const { members } = await direct('put', scale * WRITES);
+      const many = await measured('put', scale * WRITES);
       return { direct: members, members: many.members / members, transient: many.transients / members };
     },
   },
@@ -232,7 +233,8 @@ const PARTS: readonly Part[] = [
       const sample: Record<string, number> = {};
       for (const call of Object.keys(OWN_CALLS) as OwnCall[]) {
         const count = scale * FEW * (call === 'increment' ? 3 : 1);
-        const [near, far] = [await direct(call, count), await measured(call, count)];
+        const near = await direct(call, count);
+        const far = await measured(call, count);
         sample[call] = far.rate;
         sample[`${call}.direct`] = near.rate;
         sample[`${call}.members`] = far.members / near.members;

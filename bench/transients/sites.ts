@@ -58,7 +58,8 @@ export async function withNatsSite<T>(
       const dialled = (await relay?.(hubs)) ?? hubs;
       const ports = await freePorts(count);
       const commands = ports.map((port, at) => {
-        const [file, url] = [join(folder, `${port}.conf`), `nats://${LOOPBACK}:${dialled[parentOf(members, at)]}`];
+        const file = join(folder, `${port}.conf`);
+        const url = `nats://${LOOPBACK}:${dialled[parentOf(members, at)]}`;
         writeFileSync(file, JSON.stringify({ listen: `${LOOPBACK}:${port}`, leafnodes: { remotes: [{ url }] } }));
         return [nats.template, '--config', file];
       });

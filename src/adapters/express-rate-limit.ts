@@ -44,7 +44,8 @@ export class RepramStore {
   }
 
   async increment(key: string): Promise<Hits> {
-    const [name, initialTtl] = [keyFor(this.prefix, key), this.#windowMs / 1000];
+    const name = keyFor(this.prefix, key);
+    const initialTtl = this.#windowMs / 1000;
     const { value, expiresIn } = await this.#patience.change((signal) =>
       this.#client.increment(name, { initialTtl, signal }),
     );

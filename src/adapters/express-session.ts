@@ -199,13 +199,16 @@ export class RepramStore extends Store {
   }
 
   async #save(id: string, session: SessionData): Promise<void> {
-    const [before, now] = [this.#snapshot(id, session), snapshotOf(id, session)];
+    const before = this.#snapshot(id, session);
+    const now = snapshotOf(id, session);
     const explicitTtlMs = explicitTtlMsOf(session, before);
     // With `resave: true`, express-session refreshes a session by saving it.
     if (before?.content === now.content && explicitTtlMs === undefined) return this.#refresh(id, session);
     const ttlMs = explicitTtlMs ?? now.lifetimeMs;
     if (hasEnded(ttlMs)) return this.#delete(id);
-    const [key, json, ttl] = [this.#prefix + id, savedJson(session), this.#ttlFor(ttlMs)];
+    const key = this.#prefix + id;
+    const json = savedJson(session);
+    const ttl = this.#ttlFor(ttlMs);
     if (before) this.#snapshots.set(session, { ...before, content: undefined });
     const written = await withinTtlLimit(async (exact) => {
       const options = { ttl, ...exact, hold: false };
@@ -221,7 +224,9 @@ export class RepramStore extends Store {
 
   /** Extends the stored session. It keeps its data, and also its lifetime unless this request changed that. */
   async #refresh(id: string, session: SessionData): Promise<void> {
-    const [key, before, askedMs] = [this.#prefix + id, this.#snapshot(id, session), lifetimeMsOf(session)];
+    const key = this.#prefix + id;
+    const before = this.#snapshot(id, session);
+    const askedMs = lifetimeMsOf(session);
     if (hasEnded(askedMs) || hasEnded(explicitTtlMsOf(session, before))) return this.#delete(id);
     const keepsLifetime = before !== undefined && isSameLifetime(before.lifetimeMs, askedMs);
     const setsCookie = askedMs !== undefined && (await maySetCookie(session));

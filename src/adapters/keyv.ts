@@ -86,7 +86,8 @@ export class RepramStore {
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
     // The iterator needs the original key, and the name may be a hash.
-    const [name, pair] = [keyFor(this.#scope, key), [key, value ?? null]];
+    const name = keyFor(this.#scope, key);
+    const pair = [key, value ?? null];
     const ttl = ttlMs && Number.isFinite(ttlMs) ? Math.max(1, ttlMs / 1000) : this.#ttl;
     try {
       await this.#patience.put((signal) =>

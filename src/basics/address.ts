@@ -53,7 +53,8 @@ export function formatHostPort(address: HostPort): string {
 export function parseHostPort(text: string): HostPort | undefined {
   const colon = text.lastIndexOf(':');
   if (colon <= 0) return undefined;
-  const [hostText, portText] = [text.slice(0, colon), text.slice(colon + 1)];
+  const hostText = text.slice(0, colon);
+  const portText = text.slice(colon + 1);
   if (hostText.includes(':') && !hostText.startsWith('[')) return undefined;
   const host = normaliseHost(hostText);
   const port = PORT.test(portText) ? Number(portText) : Number.NaN;

@@ -45,7 +45,8 @@ export function audienceText(reach: Reach, route: 'data' | 'peers'): string {
 }
 
 export function reachText(group: ReachGroup): string {
-  const [data, peers] = [audienceText(group, 'data'), audienceText(group, 'peers')];
+  const data = audienceText(group, 'data');
+  const peers = audienceText(group, 'peers');
   // Nobody joins through an attached node.
   const joining = group.data === 'machine' || group.data === 'process' ? '' : `; ${peers} can join`;
   const who = data === peers ? `${data} can read, write and join` : `${data} can read and write${joining}`;

@@ -3,7 +3,8 @@
  * `isBefore` must be true for all indexes before that one, and for none after it.
  */
 export function firstIndex(length: number, isBefore: (index: number) => boolean): number {
-  let [low, high] = [0, length];
+  let low = 0;
+  let high = length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (isBefore(middle)) low = middle + 1;

@@ -48,7 +48,9 @@ interface Line {
 function lineOf(command: Command, own: readonly string[]): Line {
   const subcommand = commandNamed(command, own[0]);
   if (subcommand !== undefined) return lineOf(subcommand, own.slice(1));
-  const [flags, operands, rest]: [Flag[], string[], string[]] = [[], [], [...own]];
+  const flags: Flag[] = [];
+  const operands: string[] = [];
+  const rest: string[] = [...own];
   for (let word = rest.shift(); word !== undefined && word !== '--'; word = rest.shift()) {
     if (!isDashed(word)) {
       operands.push(word);

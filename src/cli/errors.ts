@@ -182,7 +182,8 @@ const FLAG_ADVICE: Readonly<Partial<Record<ErrorCode, readonly [commands: readon
 
 /** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */
 export function reportError(io: CliIo, thrown: unknown, isJson = false, url?: string, command = ''): number {
-  const [exitCode, code] = [reportText(io, thrown, url), requestCodeOf(thrown)];
+  const exitCode = reportText(io, thrown, url);
+  const code = requestCodeOf(thrown);
   const [commands, advice] = (code && FLAG_ADVICE[code]) ?? [];
   if (advice !== undefined && commands?.includes(command)) void say(io, advice);
   if (isJson && code !== undefined) void io.stderr.write(`${JSON.stringify({ code })}\n`);
@@ -211,7 +212,8 @@ function requestCodeOf(error: unknown): ErrorCode | undefined {
   if (error instanceof AdminRefusal) return requestCodeOf(error.cause);
   if (error instanceof ClientError) return error.code;
   if (!(error instanceof RepramError)) return undefined;
-  const [{ code }, status] = [error.meta, statusOf(error)];
+  const { code } = error.meta;
+  const status = statusOf(error);
   if (isErrorCode(code)) return code;
   if (error.code !== 'REQUEST_FAILED') return undefined;
   return status === undefined ? 'not_reachable' : codeOfStatus(status);

@@ -69,7 +69,8 @@ function separatingCommand({ commands }: Command, args: readonly string[]): read
   const runner = commands.find((known) => known.name() === args[0]);
   const ownOperands = runner?.registeredArguments.findIndex((argument) => argument.name() === 'command') ?? -1;
   if (runner === undefined || ownOperands < 1) return args;
-  let [at, operands] = [1, 0];
+  let at = 1;
+  let operands = 0;
   for (; ; at++) {
     const word = args[at];
     if (word === '--') refuseEarlyDashes(runner, operands, ownOperands);
@@ -77,7 +78,8 @@ function separatingCommand({ commands }: Command, args: readonly string[]): read
     if (runner.options.some(({ short, long, required }) => required && [short, long].includes(word))) at++;
     else if (!/^-\D/.test(word) && ++operands > ownOperands) break;
   }
-  const [ours, theirs] = [args.slice(0, at), args.slice(at)];
+  const ours = args.slice(0, at);
+  const theirs = args.slice(at);
   const unclear = runner.options.find(({ long }) => theirs.some((word) => word.split('=')[0] === long));
   if (unclear === undefined) return [...ours, '--', ...theirs];
   const advice = `put the options of ${runner.name()} first, then --, then the command`;

@@ -54,7 +54,8 @@ export class KeyPaths {
   send<T extends KeyResponse>(url: string, path: string, exchange: KeyRequester<T>): Promise<T | Unsendable> {
     if (!path.startsWith(DATA_PREFIX)) return exchange.send(path);
     const end = path.includes('?') ? path.indexOf('?') : path.length;
-    const [key, query] = [path.slice(DATA_PREFIX.length, end), path.slice(end)];
+    const key = path.slice(DATA_PREFIX.length, end);
+    const query = path.slice(end);
     const hasOddSegment = ODD_SEGMENT.test(key);
     // `fetch` itself would resolve odd segments between literal slashes.
     const inPath = hasOddSegment ? path : DATA_PREFIX + key.replaceAll('%2F', '/') + query;

@@ -44,7 +44,8 @@ export function secretsIn(option: unknown): readonly string[] {
 
 /** Returns the secrets in `REPRAM_VALUE_SECRET` or in the file that `REPRAM_VALUE_SECRET_FILE` names, if any. */
 export function secretsFrom(variable: (name: string) => string | undefined): readonly string[] {
-  const [text, path] = [variable(SECRET_VARIABLE), variable(SECRET_FILE_VARIABLE)];
+  const text = variable(SECRET_VARIABLE);
+  const path = variable(SECRET_FILE_VARIABLE);
   if (text !== undefined && path !== undefined) {
     throw new BadUsage(`set either ${SECRET_VARIABLE} or ${SECRET_FILE_VARIABLE}, not both`);
   }

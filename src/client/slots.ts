@@ -77,7 +77,8 @@ export class Slots {
    * because it is long. It needs no timer, because the tasks ahead time out first.
    */
   async run<T>(name: string, { signal, timeoutMs, timedOut }: SlotLimits, task: () => Promise<T>): Promise<T> {
-    const [startMs, free] = [performance.now(), this.take(name)];
+    const startMs = performance.now();
+    const free = this.take(name);
     const line = free ?? (await this.wait(name, signal));
     try {
       if (free === undefined && performance.now() - Math.max(startMs, line.movedMs) >= timeoutMs) throw timedOut();

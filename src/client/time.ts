@@ -219,7 +219,8 @@ const SILENCE_TICKS = 8;
 
 /** Calls `task` once `countOf` has returned the same number for `ms`. Returns a function that cancels it. */
 export function afterSilence(ms: number, countOf: () => number, task: () => void): () => void {
-  let [count, silentMs] = [countOf(), 0];
+  let count = countOf();
+  let silentMs = 0;
   const cancel = everyTick(ms / SILENCE_TICKS, (passedMs) => {
     silentMs = count === countOf() ? silentMs + passedMs : 0;
     count = countOf();
@@ -238,7 +239,8 @@ export type Stopwatch = () => number;
  * clock can be set back, so it reads whichever has advanced more.
  */
 export function stopwatch(): Stopwatch {
-  const [startMs, wallMs] = [performance.now(), Date.now()];
+  const startMs = performance.now();
+  const wallMs = Date.now();
   return () => Math.max(performance.now() - startMs, Date.now() - wallMs);
 }
 

@@ -63,7 +63,8 @@ export class Wait {
   async run<T>(poll: Poll<T>): Promise<T | undefined> {
     const { endMs, signal } = this.#limit;
     for (;;) {
-      const [startMs, isNew] = [performance.now(), this.#isUnproven];
+      const startMs = performance.now();
+      const isNew = this.#isUnproven;
       const untilMs = isNew || this.isOver ? undefined : Math.min(startMs + POLL_MS, endMs);
       let roundMs = isNew ? 0 : ROUND_MS;
       try {

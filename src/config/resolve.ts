@@ -271,7 +271,8 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues
   const isReplicationSet = draft.origins.replication.kind !== 'default';
   const isSetToDefault = (name: 'address' | 'repairBandwidth'): boolean =>
     draft.origins[name].kind !== 'default' && draft.settings[name] === OPTIONS[name].fallback;
-  const [isAddressSet, isRepairBandwidthSet] = [isSetToDefault('address'), isSetToDefault('repairBandwidth')];
+  const isAddressSet = isSetToDefault('address');
+  const isRepairBandwidthSet = isSetToDefault('repairBandwidth');
   const config = {
     ...configOf(draft.settings, secrets.secrets),
     ...(isReplicationSet && { isReplicationSet }),

@@ -48,7 +48,8 @@ export function collectSecrets(settings: SecretSettings, sources: Sources, readF
   };
   const first = [...given('clusterSecret'), ...given('clusterSecretFile')];
   const others = [...given('alsoAcceptSecrets'), ...given('alsoAcceptSecretFiles')];
-  const [variable, file] = [originOf('clusterSecret'), originOf('clusterSecretFile')];
+  const variable = originOf('clusterSecret');
+  const file = originOf('clusterSecretFile');
   // Reject a signing secret that is set in two places, even if the values match. It would be unclear which setting is
   // in effect.
   const problems =

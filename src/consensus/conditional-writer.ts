@@ -218,7 +218,8 @@ export class ConditionalWriter {
   ): ChangeOutcome {
     if (receipt === 'unsure') return { kind: 'unknown' };
     if (receipt === 'reused' || isDeletion(receipt.version) !== (value === undefined)) return { kind: 'reused' };
-    const [{ clock }, { version, ttlSeconds, isNew }] = [this.#ports, receipt];
+    const { clock } = this.#ports;
+    const { version, ttlSeconds, isNew } = receipt;
     if (value === undefined && isNew) return { kind: 'absent' };
     // A lock that is gone must not get a holder.
     if (isLock(version) && !(present && isLock(present.version)))
@@ -320,7 +321,8 @@ export class ConditionalWriter {
 
   #holds(condition: Condition, present: Present): boolean {
     if (isSpared(condition, present)) return false;
-    const [{ ifMatch, ifNoneMatch }, tag] = [condition, present && this.#options.tagOf(present)];
+    const { ifMatch, ifNoneMatch } = condition;
+    const tag = present && this.#options.tagOf(present);
     return (ifMatch === undefined || names(ifMatch, tag)) && (ifNoneMatch === undefined || !names(ifNoneMatch, tag));
   }
 

@@ -44,7 +44,8 @@ export class LatencyAnnouncer {
 
   /** Call this about once a second. A small rise must last for two calls. */
   review(): void {
-    const [nowMs, measuredMs] = [this.#ports.clock.monotonicMs(), this.#measure()];
+    const nowMs = this.#ports.clock.monotonicMs();
+    const measuredMs = this.#measure();
     const lastingMs = measuredMs > OBVIOUS_MS ? measuredMs : Math.min(measuredMs, this.#previousMs);
     this.#previousMs = measuredMs;
     if (measuredMs >= this.#announcedMs / 2) this.#confirmedAtMs = nowMs;
@@ -67,7 +68,9 @@ export class LatencyAnnouncer {
     const { self, state } = this.#peers;
     // An announcement raises the incarnation, which would undo a goodbye.
     if (self.leaving || state.now.isDraining || state.now.removal !== undefined) return;
-    [this.#announcedMs, this.#confirmedAtMs, this.#changedAtMs] = [ms, nowMs, nowMs];
+    this.#announcedMs = ms;
+    this.#confirmedAtMs = nowMs;
+    this.#changedAtMs = nowMs;
     const stalls = !Number.isFinite(ms) || undefined;
     this.#ports.log.debug('announcing the time to reach a majority', stalls ? { stalls } : { ms });
     this.#announce({ stalls, majorityMs: stalls || ms === 0 ? undefined : ms });

@@ -144,7 +144,8 @@ const renewTask = tool(
   'Restart your lease on a task. If renewed is false, stop working on it.',
   { ...HELD, lease_seconds: leaseSeconds },
   async ({ queue, id, lease_id: leaseId, lease_seconds }, { notes, signal }) => {
-    const [{ ttl: lease, exactTtl }, startMs] = [leaseOf(lease_seconds), performance.now()];
+    const { ttl: lease, exactTtl } = leaseOf(lease_seconds);
+    const startMs = performance.now();
     const granted = await notes.queue(queue, { exactTtl }).renew({ id, leaseId, lease, signal });
     if (typeof granted === 'string') return { renewed: false, reason: REASONS[granted] };
     const warning = `The lease ends after ${granted} s, because of the task's time limit.`;

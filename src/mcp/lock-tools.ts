@@ -45,7 +45,8 @@ async function refusalOf(key: string, usual: string, context: ToolContext): Prom
   const unreadable = `${usual}. You cannot decrypt the key's value, so it may be a note instead of a lock`;
   try {
     const entry = await notes.getEntry(key, { quorum: true, signal });
-    const [claim, left] = [entry && claimIn(entry), { remaining_ttl_seconds: entry?.expiresIn ?? 0 }];
+    const claim = entry && claimIn(entry);
+    const left = { remaining_ttl_seconds: entry?.expiresIn ?? 0 };
     if (claim && isOfSession(claim.value, session))
       return { held_by_this_session: true, reason: `${OWN_LOCK}. Otherwise ${usual}`, ...left };
     if (entry === undefined || claim) return { reason: usual, holder: holdingOf(claim).holder, ...left };
@@ -166,7 +167,8 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     },
   ),
   repram_unlock: tool('advances', 'Release your lock.', HELD, async ({ key, lock_id }, context) => {
-    const [{ notes, signal, lock }, { id }] = [context, lockerOf(lock_id)];
+    const { notes, signal, lock } = context;
+    const { id } = lockerOf(lock_id);
     const unlock = (etag: Tag) => notes.delete(key, { etag, signal });
     const unlocked = (lock?.version && (await unlock(lock.version))) || (await changeOwn(key, id, context, unlock));
     return unlocked ? { unlocked } : { unlocked: false, ...(await refusalOf(key, NOT_HELD, context)) };

@@ -18,7 +18,8 @@ export const NO_MAJORITY_MS = 3000;
  * @param look is called regularly, with the time since the end of the agent's wait
  */
 export function runWatched(call: ToolCall, run: Runner, look: (overdueMs: number) => unknown): Promise<ToolAnswer> {
-  const [ended, waitEndMs] = [new AbortController(), performance.now() + waitMsOf(call)];
+  const ended = new AbortController();
+  const waitEndMs = performance.now() + waitMsOf(call);
   // Counting ticks keeps a pause of this process from using up the time.
   let overdueMs = 0;
   const looking = setInterval(async () => {

@@ -253,7 +253,8 @@ function assemble(
   replaced: Replaced,
 ) {
   const { clock = systemClock, reached, hasFastLane = true, env = process.env, valueSecrets = [] } = replaced;
-  const [rng, metrics] = [systemRng, new PrometheusMetrics()];
+  const rng = systemRng;
+  const metrics = new PrometheusMetrics();
   const self = createSelf({ ...config, address }, port, { clock, rng }, dataDir?.nodeId);
   const loopbackUrl = (): string | undefined => server.loopback && loopbackUrlOf(config, server.loopback, tls);
   const log =
@@ -328,7 +329,8 @@ function assemble(
     // The clients go first, because a draining node would reject their releases.
     const closing = clients.close();
     if (closing !== undefined) {
-      const [sinceMs, shareMs] = [clock.monotonicMs(), leftMs * SHARE_OF_CLIENTS];
+      const sinceMs = clock.monotonicMs();
+      const shareMs = leftMs * SHARE_OF_CLIENTS;
       await within(clock, closing, shareMs);
       leftMs -= Math.floor(Math.min(shareMs, clock.monotonicMs() - sinceMs));
     }

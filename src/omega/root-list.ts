@@ -106,7 +106,10 @@ function readFields(line: string): RootListFields | ListFault {
     if (found.has(name)) return 'DUPLICATE_FIELD';
     found.set(name, part.slice(equals + 1));
   }
-  const [v, exp, nodes, sig] = [found.get('v'), found.get('exp'), found.get('nodes'), found.get('sig')];
+  const v = found.get('v');
+  const exp = found.get('exp');
+  const nodes = found.get('nodes');
+  const sig = found.get('sig');
   if (v === undefined || exp === undefined || nodes === undefined || sig === undefined) return 'MISSING_FIELD';
   return { v, exp, nodes, sig };
 }

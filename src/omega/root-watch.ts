@@ -36,7 +36,9 @@ export class RootWatch {
 
   /** Passes a new list to the `Cluster`. A root tells the members which list makes it a root. */
   announce(): void {
-    const [self, cluster, list] = [this.#self, this.#cluster, this.#roots.current()];
+    const self = this.#self;
+    const cluster = this.#cluster;
+    const list = this.#roots.current();
     if (list === undefined || !this.#roots.isPublic) return;
     if (list !== cluster.members.roots.list) this.#adopt(list);
     const rootListS = cluster.members.roots.includesSelf ? list.expiresS : undefined;

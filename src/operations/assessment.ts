@@ -632,7 +632,8 @@ function adviceOnUpstream(nodes: readonly NodeFacts[], home: EnclaveCount, repli
 }
 
 function adviceOnMachines(nodes: readonly NodeFacts[]): readonly (Tip | undefined)[] {
-  const [[lagging], [unwritable]] = [reporting(nodes, 'lagging'), reporting(nodes, 'unwritable')];
+  const [lagging] = reporting(nodes, 'lagging');
+  const [unwritable] = reporting(nodes, 'unwritable');
   const check = 'its log says whether the disk is full, broken or hung';
   return [
     lagging && { code: 'stalling', message: `${lagging.id} is short of CPU time: ${STALLING_ADVICE}` },

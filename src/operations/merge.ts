@@ -29,7 +29,8 @@ export async function mergeWith({ clock, self, cluster }: MergeParts, address: H
     return { kind: 'cannot-merge', detail: 'This node is not a cluster member; send the request to another node' };
   }
   if (isVolunteer(members)) return { kind: 'needs-root' };
-  const [identity, peers] = [self.identity.id, members.live().length];
+  const identity = self.identity.id;
+  const peers = members.live().length;
   const endMs = clock.monotonicMs() + MERGE_TIMEOUT_MS;
   const inTime = async (run: (signal: AbortSignal) => Promise<boolean>): Promise<boolean> => {
     const timeout = new AbortController();

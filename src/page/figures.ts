@@ -60,7 +60,8 @@ export class Rates {
     const seconds = (overview.uptime_ms - last.uptime_ms) / 1000;
     if (seconds < MIN_SECONDS) return;
     this.#last = overview;
-    const [before, now] = [totalsOf(last), totalsOf(overview)];
+    const before = totalsOf(last);
+    const now = totalsOf(overview);
     const risen = (name: keyof typeof now): number => now[name] - before[name];
     const sample: Sample = {
       ...(Object.fromEntries(ROWS.map((row) => [row, risen(row) / seconds])) as Figures),

@@ -31,7 +31,8 @@ export class ShortNames {
     if (first === undefined || second === undefined) return;
     const fewest = Math.min(...all.map(({ length }) => length));
     const isShared = (at: number) => all.every((words) => words.at(at) === first.at(at));
-    let [start, end] = [0, 0];
+    let start = 0;
+    let end = 0;
     while (start < fewest - 1 && isShared(start)) start++;
     while (start + end < fewest - 1 && isShared(-1 - end)) end++;
     // In a sentence, a bare number would be read as a count.

@@ -77,7 +77,8 @@ function ripple(halo: Element): void {
 
 /** Positions a horizontal label next to its mark, on the inside of the ring. */
 function across(angle: number, size: number): Mark['place'] {
-  const [cos, sin] = [Math.cos(angle), Math.sin(angle)];
+  const cos = Math.cos(angle);
+  const sin = Math.sin(angle);
   const away = size + 9;
   if (Math.abs(cos) < 0.3) return { x: 0, y: 4 - sin * (away + 6), 'text-anchor': 'middle', transform: '' };
   const anchor = cos > 0 ? 'end' : 'start';
@@ -201,7 +202,8 @@ function point({ width, height }: RingLayout, angle: number, radius: number): st
 function drawTrack(path: SVGPathElement, { item, angle }: SubstrateSpot, layout: RingLayout): void {
   const { radius, step } = layout;
   const half = Math.min(step / 2, Math.PI * 0.999);
-  const [from, to] = [point(layout, angle - half, radius), point(layout, angle + half, radius)];
+  const from = point(layout, angle - half, radius);
+  const to = point(layout, angle + half, radius);
   const r = radius.toFixed(1);
   set(path, { d: `M${from}A${r} ${r} 0 ${half > Math.PI / 2 ? 1 : 0} 1 ${to}`, class: `track ${conditionOf(item)}` });
 }
@@ -226,7 +228,8 @@ function drawArc(group: SVGGElement, { name, from, to }: Arc, layout: RingLayout
   const isBelow = Math.sin((from + to) / 2) > 0.1;
   const radius = Math.min(layout.width, layout.height) / 2 - (isBelow ? 3 : 12);
   const [start, end] = isBelow ? [to, from] : [from, to];
-  const [long, sweep] = [to - from > Math.PI ? 1 : 0, isBelow ? 0 : 1];
+  const long = to - from > Math.PI ? 1 : 0;
+  const sweep = isBelow ? 0 : 1;
   const r = radius.toFixed(1);
   set(path, { d: `M${point(layout, start, radius)}A${r} ${r} 0 ${long} ${sweep} ${point(layout, end, radius)}` });
   setText(text, shortened(visible(name), Math.max(3, Math.floor(((to - from) * radius) / CHARACTER))));

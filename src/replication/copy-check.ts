@@ -59,7 +59,9 @@ export class CopyCheck {
   }
 
   #hasNothingNewer(told: Told): boolean {
-    const [newest, version, entry] = [newestIn(told), this.#version, this.#entry];
+    const newest = newestIn(told);
+    const version = this.#version;
+    const entry = this.#entry;
     if (version === undefined) return newest === undefined;
     // The voters may restore that lock.
     if (isLockUnder(told.decided, version) && isLive(told.decided, this.#askedMs)) return false;

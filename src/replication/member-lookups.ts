@@ -68,13 +68,16 @@ export class MemberLookups {
     let newer = missed;
     const known = this.#ports.store.lastVersion(key);
     const held = known && purges.mayBeDeleted({ key, version: known }) ? undefined : known;
-    let [newest, found]: [typeof held, Entry | undefined] = [held, undefined];
+    let newest: typeof held = held;
+    let found: Entry | undefined;
     const isBehind = (): boolean => newer !== undefined && compareVersions(newest ?? LOWEST, newer) < 0;
     const isComplete = await this.#askMembers({ op: 'read', key, ...(held && { held }) }, (answer) => {
       const { entry, version = entry?.version } = answer;
       if (answer.newer !== undefined && compareVersions(answer.newer, newer ?? LOWEST) > 0) newer = answer.newer;
-      if (version !== undefined && (newest === undefined || compareVersions(version, newest) > 0))
-        [newest, found] = [version, entry?.key === key ? entry : undefined];
+      if (version !== undefined && (newest === undefined || compareVersions(version, newest) > 0)) {
+        newest = version;
+        found = entry?.key === key ? entry : undefined;
+      }
       const hasValue = found !== undefined && !isDeletion(found.version);
       return !isBehind() && (hasValue || lacksNothing(answer));
     });

@@ -122,7 +122,8 @@ export class QuorumReader {
    * the batches of votes. The voters are asked for their values if the copies differ, or if they can't tell.
    */
   async #readOwnFirst(key: string): Promise<ReadOutcome> {
-    const [{ clock }, { voterTable }] = [this.#ports, this.#parts.peers];
+    const { clock } = this.#ports;
+    const { voterTable } = this.#parts.peers;
     const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
     for (let attempts = 0; this.#parts.quorums.readsAskVoters && voterTable.hasVoters; attempts++) {
       const needed = majorityOf(voterTable.list?.voters.length ?? 1);
@@ -194,7 +195,8 @@ export class QuorumReader {
    */
   async #askReplicas(key: string): Promise<ReadOutcome> {
     const members = this.#parts.peers.members;
-    const [{ replication }, timeoutMs] = [this.#parts.quorums, this.#parts.timeoutMs];
+    const { replication } = this.#parts.quorums;
+    const timeoutMs = this.#parts.timeoutMs;
     const peers = members.enclavePeers();
     const others = readQuorumSize(this.#replicas, replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#parts.formation.mayBeAlone ? others : Math.max(1, others));

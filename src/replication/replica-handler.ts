@@ -223,7 +223,8 @@ export class ReplicaHandler {
   }
 
   #read(question: ReplicaRequest<'read'>): ReplicaReply<'read'> {
-    const [{ members, voterTable }, { cover }] = [this.#parts.peers, this.#parts.voting.adopter];
+    const { members, voterTable } = this.#parts.peers;
+    const { cover } = this.#parts.voting.adopter;
     const newer = this.#parts.applier.missedWrites.newerVersionOf(question.key);
     return {
       ...this.#admission,

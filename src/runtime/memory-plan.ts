@@ -65,7 +65,8 @@ export function isTight(memory: MemoryLimit, storageCap: number): boolean {
  */
 export function planBudgets(memory: MemoryLimit, storageCap: number): Budgets {
   const spare = spareBytes(memory, storageCap);
-  const [least, full] = [totalOf(LEAST_BUDGETS), totalOf(FULL_BUDGETS)];
+  const least = totalOf(LEAST_BUDGETS);
+  const full = totalOf(FULL_BUDGETS);
   const fraction = Math.min(1, Math.max(0, (spare - least) / (full - least)));
   const budgets: Record<keyof Budgets, number> = { ...LEAST_BUDGETS };
   for (const name of Object.keys(budgets) as (keyof Budgets)[]) {

@@ -57,7 +57,9 @@ function statOf(pid: string): { readonly group: number; readonly isZombie: boole
   const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
   // The program's name comes before these fields, and may contain spaces and parentheses.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  const [state, group, threads] = [fields[0], Number(fields[2]), Number(fields[17])];
+  const state = fields[0];
+  const group = Number(fields[2]);
+  const threads = Number(fields[17]);
   // The state is the main thread's, and other threads can outlive it.
   return { group, isZombie: state === 'Z' && threads <= 1 };
 }

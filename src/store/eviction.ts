@@ -19,7 +19,8 @@ export class EvictionOrder {
   /** Returns `undefined` if all entries are unconfirmed writes. Never returns the slot `kept`. */
   next(policy: EvictionPolicy, kept: number | undefined): number | undefined {
     let firstOwn: number | undefined;
-    for (let [seen, spared] = [0, 0]; seen < this.#slots.size && spared < MAX_SPARED; seen++) {
+    let spared = 0;
+    for (let seen = 0; seen < this.#slots.size && spared < MAX_SPARED; seen++) {
       this.#hand = this.#slots.usedAfter(this.#hand);
       if (this.#hand === kept) continue;
       const version = this.#slots.versionOf(this.#hand);

@@ -203,7 +203,8 @@ export class MemoryStore implements Store {
     if (!this.hasFairShare) return undefined;
     const nowMs = this.#clock.nowMs();
     const current = this.#current(key, nowMs);
-    const [bytes, growth] = [footprint(Buffer.byteLength(key), valueBytes), this.growthFor(key, valueBytes)];
+    const bytes = footprint(Buffer.byteLength(key), valueBytes);
+    const growth = this.growthFor(key, valueBytes);
     let isFair = this.#isWithinShare(address, current, bytes, growth);
     if (!isFair && this.#sweep(SWEEP_SLICE) > 0) isFair = this.#isWithinShare(address, current, bytes, growth);
     // An address beyond its share can't take over entries, or two addresses could take turns to fill the store.
@@ -288,7 +289,8 @@ export class MemoryStore implements Store {
   }
 
   entryOrMarker(key: string): Entry | undefined {
-    const [slot, nowMs] = [this.#slots.find(key), this.#clock.nowMs()];
+    const slot = this.#slots.find(key);
+    const nowMs = this.#clock.nowMs();
     return slot === undefined || nowMs >= this.#slots.endMs(slot) ? undefined : this.#slots.recordAt(slot, key, nowMs);
   }
 
@@ -308,7 +310,8 @@ export class MemoryStore implements Store {
     const nowMs = this.#clock.nowMs();
     const limit = query.limit ?? Number.POSITIVE_INFINITY;
     const keys: string[] = [];
-    let [looks, seen] = [0, ''];
+    let looks = 0;
+    let seen = '';
     for (const [key, slot] of this.#listed(query)) {
       if (isReservedKey(key) && query.cursor !== LAST_RESERVED) return this.#keysAfterReserved(query, keys);
       if (looks++ === query.looks) return { keys, nextCursor: seen };

@@ -145,7 +145,8 @@ export class RangeIndex implements Inventory {
   }
 
   count(leaf: number, what: 'entries' | 'values' = 'entries'): number {
-    const [slots, nowMs] = [this.#slots, this.#clock.nowMs()];
+    const slots = this.#slots;
+    const nowMs = this.#clock.nowMs();
     let count = 0;
     for (let slot = this.#heads[leaf] ?? NONE; slot !== NONE; slot = this.#lists.after(slot)) {
       if (what === 'values' ? slots.isValue(slot) && slots.expiresAtMs(slot) > nowMs : slots.endMs(slot) > nowMs)

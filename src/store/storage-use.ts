@@ -206,7 +206,9 @@ export class StorageUse {
 
   /** Log fields for whichever cap is closer to being reached. */
   #facts(): LogFields {
-    const [entries, bytes, heapBytes] = [this.#entries, this.#bytes, this.#heapBytes];
+    const entries = this.#entries;
+    const bytes = this.#bytes;
+    const heapBytes = this.#heapBytes;
     if (bytes / this.maxBytes >= heapBytes / this.#maxHeapBytes) return { entries, bytes, maxBytes: this.maxBytes };
     return { entries, heapBytes, maxHeapBytes: this.#maxHeapBytes, raisedBy: 'NODE_OPTIONS=--max-old-space-size' };
   }

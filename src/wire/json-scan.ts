@@ -1,4 +1,6 @@
-const [QUOTE, COMMA, BACKSLASH] = [0x22, 0x2c, 0x5c];
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const BACKSLASH = 0x5c;
 /** How each byte changes the depth. */
 const STEPS = Int8Array.from({ length: 256 }, (_, byte) => {
   const character = String.fromCharCode(byte);
@@ -20,7 +22,9 @@ export function isJsonWithin(
   maxValues: number,
   onNumber?: (start: number, end: number) => void,
 ): boolean {
-  let [values, numbers, depth] = [1, 0, 0];
+  let values = 1;
+  let numbers = 0;
+  let depth = 0;
   for (let at = 0; at < json.length; at++) {
     const byte = json[at] as number;
     const step = STEPS[byte] as number;

@@ -468,7 +468,8 @@ function readPart(ids: unknown): Part | undefined {
 }
 
 function readAckExtension(x: FieldReader): AckNotes {
-  const [lacking, overtaken] = [x.parsed('lacking', readPositions), x.parsed('overtaken', readPositions)];
+  const lacking = x.parsed('lacking', readPositions);
+  const overtaken = x.parsed('overtaken', readPositions);
   const witness = x.parsed('witness', readWitness);
   return {
     ...(witness && { witness }),

@@ -79,7 +79,8 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 export function readEntry(value: unknown, { entryMs }: Shift): Entry | undefined {
   const { key, data = NO_BYTES, ttl, expires, version: row, until } = isJsonObject(value) ? value : ({} as JsonObject);
-  const [bytes, version] = [readValue(data), readVersion(row)];
+  const bytes = readValue(data);
+  const version = readVersion(row);
   const isWhole = isKey(key) && bytes !== undefined && version !== undefined;
   const hasLifetime = isCount(ttl, MAX_WIRE_TTL_S) && isCount(expires, MAX_EXPIRY_MS);
   if (!isWhole || !hasLifetime) return undefined;

@@ -16,7 +16,8 @@ export const MAX_REQUEST_ID_CHARS: number = 64 + 3 * 16;
 export function readRequestId(text: unknown): RequestId | undefined {
   const match = typeof text === 'string' ? FORM.exec(text) : null;
   if (match === null) return undefined;
-  const [serial, oldest] = [Number(match[2] ?? 0), Number(match[3] ?? 0)];
+  const serial = Number(match[2] ?? 0);
+  const oldest = Number(match[3] ?? 0);
   const sinceMs = match[4] === undefined ? undefined : Number(match[4]);
   return oldest <= serial ? { client: match[1] as string, serial, oldest, sinceMs } : undefined;
 }

@@ -75,7 +75,8 @@ export function testimonyRow({ instances, last, accepted }: Testimony): readonly
 
 export function readTestimony(row: unknown): Testimony | undefined {
   const [instancesOf, ...listsOf] = Array.isArray(row) ? row : [];
-  const [instances, lists] = [readInstances(instancesOf), listOf(2, readVoterList)(listsOf)];
+  const instances = readInstances(instancesOf);
+  const lists = listOf(2, readVoterList)(listsOf);
   return instances && lists && { instances, last: lists[0], accepted: lists[1] };
 }
 

@@ -41,7 +41,9 @@ async function copyDirOf070(path: string, port: number): Promise<void> {
   const read = (name: string): string => readFileSync(join(fixture, name), 'utf8').replaceAll(':8080', `:${port}`);
   mkdirSync(path, { recursive: true });
   for (const name of readdirSync(fixture)) writeFileSync(join(path, name), read(name));
-  const [owner, claims, at] = [JSON.parse(read('owner.json')), JSON.parse(read('claims.json')), Date.now()];
+  const owner = JSON.parse(read('owner.json'));
+  const claims = JSON.parse(read('claims.json'));
+  const at = Date.now();
   writeFileSync(join(path, 'owner.json'), JSON.stringify({ ...owner, machine: await thisMachine() }));
   writeFileSync(join(path, 'claims.json'), JSON.stringify({ ...claims, at, until: at + claims.until - claims.at }));
 }
@@ -67,7 +69,8 @@ test.each(['stop', 'kill'] as const)('a lone node does not grant a held lock aga
 });
 
 test('a lone node neither waits for the local cluster that had its port, nor erases its votes', async () => {
-  const [home, ports] = [newHome(), await freePorts(3)];
+  const home = newHome();
+  const ports = await freePorts(3);
   const cluster = await Promise.all(ports.map((port) => startAt(home, port, ports)));
   const first = cluster[0] as NodeProcess;
   await expect.poll(() => first.json('/v1/status')).toMatchObject({ voters: { live: 3 } });
@@ -84,7 +87,8 @@ test('a lone node neither waits for the local cluster that had its port, nor era
 });
 
 test('an embedded node on a fixed port has a default directory, but a test node has none', async () => {
-  const [home, httpPort] = [newHome(), await freePort()];
+  const home = newHome();
+  const httpPort = await freePort();
   vi.stubEnv('XDG_STATE_HOME', home);
   onTestFinished(() => void vi.unstubAllEnvs());
   await (await startTestNode({ httpPort })).stop();

@@ -63,7 +63,9 @@ function upstreamNode() {
 const folder = mkdtempSync(join(tmpdir(), 'repram-encryption-'));
 const file = join(folder, 'team.secret');
 const older = upstreamNode();
-let [secret, cluster, hasCryptography] = [];
+let secret: string;
+let cluster: ProcessCluster;
+let hasCryptography: boolean;
 
 beforeAll(async () => {
   await command({}, 'secret', '--out', file);

@@ -71,7 +71,9 @@ describe('the history of three nodes, one of which is killed and restarted', () 
   };
 
   it(`has no violations (HISTORY_SEED=${SEED})`, async () => {
-    const [first, doomed, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    const first = cluster.node(0);
+    const doomed = cluster.node(1);
+    const third = cluster.node(2);
     const anywhere = { keys: names('any', 8), ttlSeconds: [1, 1, 2, 30], writers: cluster.nodes };
     // If a node is killed, its writes may have reached a quorum but not every node. So write these keys only through
     // the two nodes that stay up.

@@ -42,7 +42,8 @@ describe.for([
   }
 
   test('a node attaches through an https:// proxy at an IPv6 address', async () => {
-    const [parent, { server, url }] = [await startTestNode({ drainTimeoutMs: 100 }), await serve()];
+    const parent = await startTestNode({ drainTimeoutMs: 100 });
+    const { server, url } = await serve();
     onTestFinished(() => parent.stop());
     server.on('connect', (_, socket) => {
       const inner = connect(parent.port, '127.0.0.1');
@@ -62,7 +63,8 @@ describe.for([
   });
 
   test('--omega-url may have an IPv6 address', async () => {
-    const [port, { server, url }] = [await freePort(), await serve()];
+    const port = await freePort();
+    const { server, url } = await serve();
     const roots = [`127.0.0.1:${port}`];
     server.on('request', (_, res) => res.end(independentLine(Math.floor(Date.now() / 1000) + DAY_S, roots, KEYS.seed)));
     const node = await start({ REPRAM_OMEGA_URL: url, REPRAM_OMEGA_PUBKEY: independentPublicKey(KEYS.seed) }, port);

@@ -24,7 +24,9 @@ describe('three nodes with --join-policy token', () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'repram-tokens-'));
     await cluster.start(3);
-    [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    first = cluster.node(0);
+    second = cluster.node(1);
+    third = cluster.node(2);
   });
   afterAll(async () => {
     await cluster.stop();

@@ -99,7 +99,8 @@ describe('while claims are blocked for an hour', () => {
 });
 
 test('two recreated containers serve data at once, and locks after `begin`', async () => {
-  const [cluster, folder] = [new ProcessCluster(), mkdtempSync(join(tmpdir(), 'recreated-'))];
+  const cluster = new ProcessCluster();
+  const folder = mkdtempSync(join(tmpdir(), 'recreated-'));
   onTestFinished(async () => {
     await cluster.stop();
     rmSync(folder, { recursive: true });

@@ -11,7 +11,8 @@ import { connect } from '../../src/client/index.js';
 import { listening } from '../support/listening.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
-const [OPS, ADA] = ['o'.repeat(32), 'a'.repeat(32)];
+const OPS = 'o'.repeat(32);
+const ADA = 'a'.repeat(32);
 const OUTDATED = { outdated_since: expect.stringMatching(/^\d{4}-.*Z$/), warning: expect.stringContaining('outdated') };
 const SOON = { timeout: 30_000 };
 
@@ -33,7 +34,8 @@ function resultIn(message: string) {
 function startAgent(env: Readonly<Record<string, string>>, ...flags: string[]) {
   const child = spawn(process.execPath, [CLI, 'mcp', ...flags], { env });
   onTestFinished(() => void child.kill('SIGKILL'));
-  const [stderr, closed] = [child.stderr.toArray(), once(child, 'close')];
+  const stderr = child.stderr.toArray();
+  const closed = once(child, 'close');
   const calls: ((line: string) => void)[] = [];
   createInterface(child.stdout).on('line', (line) => calls[JSON.parse(line).id - 1](line));
   return {
@@ -77,7 +79,8 @@ async function securedMember() {
 test('an agent survives the loss of a parent, fails without a majority, and works offline only through its own node', async () => {
   const cluster = await newCluster().start(3);
   const [first, second, last] = cluster.nodes;
-  const [attached, client] = [startAgent({ REPRAM_PEERS: first.endpoint }), startAgent({ REPRAM_URL: last.url })];
+  const attached = startAgent({ REPRAM_PEERS: first.endpoint });
+  const client = startAgent({ REPRAM_URL: last.url });
   const plan = { key: 'plan' };
   await client.call('store', { ...plan, data: 'old' });
   const current = await attached.call('retrieve', plan);
@@ -142,7 +145,8 @@ test('after a restart, an edited note is not blocked, but a lock is', async () =
   const member = newCluster({ REPRAM_DATA_DIR: folder }).add('member', (await freePorts(1))[0]);
   const call = (name: string, args: object) => callOverHttp(member.url, name, args);
   await member.start();
-  const [note, lock] = [{ key: 'plan', data: 'x' }, { key: 'plan.lock' }];
+  const note = { key: 'plan', data: 'x' };
+  const lock = { key: 'plan.lock' };
   await call('store', note);
   const { version: only_if_version } = await call('retrieve', { key: note.key });
   expect(await call('store', { ...note, only_if_version })).toMatchObject({ stored: true });
@@ -243,7 +247,8 @@ test('followed prefixes stay readable offline, until the token is revoked', asyn
   await expect.poll(() => member.isReady(), SOON).toBe(true);
   const env = { REPRAM_PEERS: member.endpoint, REPRAM_CLIENT_TOKEN: ADA };
   const ada = startAgent(env, '--follow', 'ada/in/', '--follow', 'ada/out/');
-  const [incoming, outgoing] = [{ key: 'ada/in/1' }, { key: 'ada/out/1' }];
+  const incoming = { key: 'ada/in/1' };
+  const outgoing = { key: 'ada/out/1' };
   await ada.call('store', { ...outgoing, data: 'question' });
   expect(await ada.call('retrieve', outgoing)).toMatchObject({ data: 'question' });
   const waits = [ada.call('wait', { prefix: 'ada/in/' }), ada.call('wait', incoming)];

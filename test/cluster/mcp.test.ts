@@ -38,7 +38,8 @@ class Agent {
 /** Creates an agent that talks to its own MCP server process over stdio. */
 function withProcess(env: Readonly<Record<string, string>>): Promise<Agent> {
   const variables = { PATH: process.env['PATH'] ?? '', REPRAM_LOG_LEVEL: 'debug', ...env };
-  const [command, args] = [process.execPath, [CLI, 'mcp']];
+  const command = process.execPath;
+  const args = [CLI, 'mcp'];
   const transport = new StdioClientTransport({ command, args, env: variables, stderr: 'ignore' });
   return new Agent(new FormerClient(ME)).over(transport);
 }
@@ -46,12 +47,16 @@ function withProcess(env: Readonly<Record<string, string>>): Promise<Agent> {
 const CLAIM = { key: 'task/1', data: 'mine', only_if_absent: true };
 
 const cluster = new ProcessCluster({ REPRAM_PROFILE: 'local' });
-let [embedded, remote, byUrl, byUrlToo]: Agent[] = [];
+let embedded: Agent;
+let remote: Agent;
+let byUrl: Agent;
+let byUrlToo: Agent;
 const agents = () => [embedded, remote, byUrl, byUrlToo];
 
 beforeAll(async () => {
   await cluster.start(2);
-  const [{ url, endpoint }, other] = [cluster.node(0), cluster.node(1)];
+  const { url, endpoint } = cluster.node(0);
+  const other = cluster.node(1);
   const withoutHandshake = new Client(ME, { versionNegotiation: { mode: 'auto' } });
   [embedded, remote, byUrl, byUrlToo] = await Promise.all([
     withProcess({ REPRAM_PEERS: endpoint }),

@@ -46,7 +46,9 @@ const ATTEMPTS = 5;
 test('a paused node is not removed, and a drain that leaves values behind fails both the command and the node', async () => {
   // With this interval, the test would time out before the paused node is evicted.
   cluster = await new ProcessCluster({ REPRAM_WRITE_TIMEOUT: '100ms', REPRAM_PING_INTERVAL: '15s' }).start(3);
-  const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  const first = cluster.node(0);
+  const second = cluster.node(1);
+  const third = cluster.node(2);
   third.signal('SIGSTOP');
   let removal = await removePaused(first, third);
   for (let attempt = 1; attempt < ATTEMPTS && removal.stderr.includes(NO_MAJORITY); attempt++) {
@@ -70,7 +72,8 @@ test('a paused node is not removed, and a drain that leaves values behind fails 
 
 test('after a drain, `next --wait` says at once to remove the node, and says yes once it is removed', async () => {
   cluster = await new ProcessCluster().start(3);
-  const [first, retired] = [cluster.node(0), cluster.node(2)];
+  const first = cluster.node(0);
+  const retired = cluster.node(2);
   expect(await command('drain', '--yes', '--url', retired.url)).toMatchObject({ code: 0 });
   await retired.exited();
   const advice = `if it is gone for good, remove it with "repram-node nodes rm ${retired.id}"`;

@@ -10,7 +10,9 @@ describe('three nodes', () => {
 
   beforeAll(async () => {
     await cluster.start(3);
-    [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    first = cluster.node(0);
+    second = cluster.node(1);
+    third = cluster.node(2);
   });
   afterAll(() => cluster.stop());
 

@@ -33,7 +33,8 @@ describe('a tree of processes', () => {
   let transients: NodeProcess[] = [];
   beforeAll(async () => {
     await cluster.start(2);
-    [first, second] = [cluster.node(0), cluster.node(1)];
+    first = cluster.node(0);
+    second = cluster.node(1);
   });
   afterAll(() => cluster.stop());
 

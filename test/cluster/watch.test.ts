@@ -70,7 +70,8 @@ describe('repram-node watch', () => {
   afterAll(() => cluster.stop());
 
   it('shows a killed node being suspected, evicted, and returning after a restart', async () => {
-    const [first, second] = [cluster.node(0), cluster.node(1)];
+    const first = cluster.node(0);
+    const second = cluster.node(1);
     watch = new WatchProcess(first.url);
     const hello = await watch.next();
     expect(hello).toMatchObject({ kind: 'hello', node_id: 'node-1', members: [{}, {}] });
@@ -91,7 +92,8 @@ describe('repram-node watch', () => {
   });
 
   it('shows a graceful leave, and keeps running while the watched node restarts', async () => {
-    const [first, second] = [cluster.node(0), cluster.node(1)];
+    const first = cluster.node(0);
+    const second = cluster.node(1);
     await cluster.complete();
     watch = new WatchProcess(first.url);
     await watch.next();

@@ -89,7 +89,8 @@ describe('replica channel', () => {
   const entry = complete({ ...small, key, bytes });
   // A bulk reply can hold four pages.
   const page = times((4 * MAX_PAGE_BYTES) / entryCost('k', 0), small);
-  const [entries, expired] = [[...page, entry], page];
+  const entries = [...page, entry];
+  const expired = page;
   const voter = { ...texts('id instance address'), ...numbers('incarnation rootListS'), isNamed: true };
   const voters = times(MAX_LISTED_VOTERS, voter);
   const list = complete({
@@ -294,7 +295,8 @@ describe('JSON messages', () => {
 
   test('the largest join request fits 0.10.0', () => {
     const links = { isSeed: true, ...texts('expects'), seedDigests: times(limits.MAX_SEED_DIGESTS, limits.MAX_HASH) };
-    const [check, token] = [times(limits.MAX_CHECKED_HOSTS, dialed.host), 't'.repeat(limits.MAX_JOIN_TOKEN_BYTES)];
+    const check = times(limits.MAX_CHECKED_HOSTS, dialed.host);
+    const token = 't'.repeat(limits.MAX_JOIN_TOKEN_BYTES);
     const request = {
       ...nodeInfo,
       ...texts('nodeId'),

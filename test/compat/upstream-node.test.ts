@@ -66,7 +66,8 @@ async function play(
   });
   node.start();
   await network.clock.run(100);
-  const [answers, expected]: [string[], string[]] = [[], []];
+  const answers: string[] = [];
+  const expected: string[] = [];
   for (const record of records) {
     if (record.kind.startsWith('sent POST')) {
       const path = record.kind.split(' ')[2] ?? '';

@@ -87,7 +87,8 @@ describe('Compose file', () => {
     await Promise.all(nodes.map((node) => node.start()));
     await untilComplete(nodes);
     for (const [i, { healthcheck }] of Object.values(services).entries()) {
-      const [check, env] = [healthcheck.test.slice(1), { REPRAM_HTTP_PORT: String(ports[i]) }];
+      const check = healthcheck.test.slice(1);
+      const env = { REPRAM_HTTP_PORT: String(ports[i]) };
       await eventually(async () => (await installation.run(check, env)) === 0, `${names[i]} to be healthy`);
     }
     return Promise.all(nodes.map(async (node) => (await node.json<{ cluster_id: string }>('/v1/status')).cluster_id));

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { chromium, startNode, type Tab, useBrowser, WITHIN } from './support/tab.js';
 
-const [WRITER, READER] = ['a-token-of-the-tests', 'a-token-that-only-reads'];
+const WRITER = 'a-token-of-the-tests';
+const READER = 'a-token-that-only-reads';
 
 describe.skipIf(chromium === undefined)('the page of a node that requires a client token', () => {
   const open = useBrowser();

@@ -139,7 +139,8 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
   });
 
   it('opens a queue, shows tasks and errors as text, and restores and cancels a task', async () => {
-    const [id, lease] = [`id=${encodeURIComponent(EVIL)}`, `lease_id=${'x'.repeat(16)}`];
+    const id = `id=${encodeURIComponent(EVIL)}`;
+    const lease = `lease_id=${'x'.repeat(16)}`;
     const post = (path: string, body = '') => nodes[1]?.request(`/v1/queues/mail/${path}`, { method: 'POST', body });
     await post(`add?${id}`, EVIL);
     await post(`take?${lease}`);

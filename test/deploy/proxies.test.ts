@@ -97,7 +97,8 @@ async function ask(...call: Parameters<typeof open>) {
 }
 
 async function launch(proxy: ReverseProxy, nodes: readonly { readonly port: number }[], letsNodesAttach = false) {
-  const [port, folder] = [await freePort(), certificates.directory];
+  const port = await freePort();
+  const folder = certificates.directory;
   const site = { folder, port, nodes: nodes.map((each) => `127.0.0.1:${each.port}`), letsNodesAttach };
   const child = startGroup(proxy.prepare(site), { ...proxy.env, HOME: folder });
   let log = '';
@@ -166,7 +167,8 @@ async function launchWithStandIns(proxy: ReverseProxy, letsNodesAttach = false, 
 }
 
 async function callsEverything(client: Repram, prefix: string): Promise<void> {
-  const [key, lock] = [`${prefix}note`, `${prefix}lock`];
+  const key = `${prefix}note`;
+  const lock = `${prefix}lock`;
   const waited = client.wait(key);
   expect(await client.put(key, { n: 1 }, { ttl: '10m' })).toMatchObject({ quorum: true, ttl: 600 });
   expect((await waited).json()).toEqual({ n: 1 });

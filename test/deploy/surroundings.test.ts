@@ -59,7 +59,8 @@ describe.runIf(process.platform === 'linux')('a node with an unwritable log', ()
     execFileSync('mkfifo', [path]);
     const reader = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
     const stderr = openSync(path, 'w');
-    const [pageful, read] = [Buffer.alloc(4096), Buffer.alloc(1024 * 1024)];
+    const pageful = Buffer.alloc(4096);
+    const read = Buffer.alloc(1024 * 1024);
     expect(() => {
       for (;;) writeSync(reader, pageful);
     }).toThrow('EAGAIN');

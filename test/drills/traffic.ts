@@ -43,7 +43,8 @@ export class CheckedTraffic {
     this.end = atRate(perSecond, async () => {
       const count = ++this.#count;
       const { running } = this;
-      const [writer, reader] = [running[count % running.length], running[(count + 1) % running.length]];
+      const writer = running[count % running.length];
+      const reader = running[(count + 1) % running.length];
       const key = (number: number): string => `checked-${number % KEYS}`;
       if (writer === undefined || reader === undefined) return;
       await Promise.all([this.#write(writer, key(count), `${count} `), this.#read(reader, key(count * 7))]);

@@ -165,7 +165,8 @@ class Model {
   }
 
   #writeOffline(before: State, at: number): State {
-    const [state, { entry, own }] = [spend(before, 'offlineWrites'), nodeAt(before, at)];
+    const state = spend(before, 'offlineWrites');
+    const { entry, own } = nodeAt(before, at);
     const version = { ms: state.nowMs, logical: 0, origin: `n${at}` };
     const replaced = entry && !isDeletion(entry) ? entry : undefined;
     // Another offline write may create the key anew. An edit that never left its node then replaces that one.
@@ -183,14 +184,16 @@ class Model {
 
   /** A write that is sent without an answer, or a step of repair. */
   #give(state: State, from: number, to: number): State {
-    const [{ entry, stamp }, known] = [nodeAt(state, from), nodeAt(state, to).stamp];
+    const { entry, stamp } = nodeAt(state, from);
+    const known = nodeAt(state, to).stamp;
     const isDoubted = entry && rule.isDoubted({ key: KEY, version: entry }, stamp, known);
     if (isDoubted && this.#defect !== 'members-take-old-copies-from-anybody') return state;
     return withEntry(this.#expose(state, from), to, entry);
   }
 
   #catchUp(state: State, at: number, partner: number): State | undefined {
-    const [{ entry, stamp, own }, theirs] = [nodeAt(state, at), nodeAt(state, partner)];
+    const { entry, stamp, own } = nodeAt(state, at);
+    const theirs = nodeAt(state, partner);
     if (!rule.isSameEra(stamp, theirs.stamp)) return this.#join(state, at, partner);
     if (!rule.isBehind(stamp) || rule.isBehind(theirs.stamp, stamp)) return undefined;
     const checked = withNode(state, at, { stamp: { ...stamp, checkedMs: stamp.ms } });
@@ -221,7 +224,8 @@ class Model {
 
   /** A purge may be for other keys' deletions only. */
   #begin(before: State, party: readonly number[], hasKey: boolean): State {
-    const [state, [leader = 0]] = [spend(before, 'purges'), party];
+    const state = spend(before, 'purges');
+    const [leader = 0] = party;
     const { entry } = nodeAt(state, leader);
     const deletion = hasKey && entry && isDeletion(entry) ? entry : undefined;
     const purge = { ms: state.nowMs, from: `n${leader}`, party, deletion, done: 0 };
@@ -235,7 +239,8 @@ class Model {
     const purge = before.purges[index] as Purge;
     const { party, ms, from, deletion, done } = purge;
     const stage = (['apply', 'compare', 'check', 'raise', 'forget'] as const)[Math.floor(done / party.length)];
-    const [[leader = 0], at] = [party, party[done % party.length] as number];
+    const [leader = 0] = party;
+    const at = party[done % party.length] as number;
     const purges = before.purges.toSpliced(index, 1);
     if (stage === undefined) return { ...before, purges };
     let state: State = { ...before, purges: before.purges.with(index, { ...purge, done: done + 1 }) };

@@ -140,7 +140,8 @@ function shownBefore(history: CompleteHistory, read: ReadOperation): WriteOperat
 }
 
 function isUpstream(a: WriteOperation, b: WriteOperation): boolean {
-  const [x, y] = [a.version, b.version];
+  const x = a.version;
+  const y = b.version;
   if (x === undefined || y === undefined) return false;
   if (x.ms !== y.ms) return x.ms < y.ms;
   return x.logical !== y.logical ? x.logical < y.logical : x.origin < y.origin;

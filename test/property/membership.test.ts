@@ -85,7 +85,8 @@ function apply(table: MemberTable, clock: VirtualClock, event: MembershipInput):
 }
 
 function checkMember(before: Member | undefined, after: Member, event: MembershipInput): void {
-  const [was, is] = [before?.extension?.incarnation ?? -1, after.extension?.incarnation ?? -1];
+  const was = before?.extension?.incarnation ?? -1;
+  const is = after.extension?.incarnation ?? -1;
   expect(is, 'an incarnation never decreases').toBeGreaterThanOrEqual(was);
   expect(after.refusals, 'every refusal counts as a failed probe').toBeLessThanOrEqual(after.strikes);
   if (isLive(after)) expect(after.refusals).toBeLessThan(REFUSALS_TO_EVICT);

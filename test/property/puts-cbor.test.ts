@@ -124,7 +124,8 @@ describe('a CBOR-encoded ACK', () => {
   forAll([witnesses, fc.nat(), fc.nat(255)], { numRuns: 125 })(
     'with a witness is rejected if truncated or padded, and never throws if a byte changes',
     (witness, at, byte) => {
-      const [bytes, message] = [Buffer.from(encodeAckCbor({ from: 'a', witness }, 1)), { puts: [1] }];
+      const bytes = Buffer.from(encodeAckCbor({ from: 'a', witness }, 1));
+      const message = { puts: [1] };
       expect(decodeAckCbor(bytes.subarray(0, at % bytes.length), message)).toBeUndefined();
       expect(decodeAckCbor(Buffer.concat([bytes, Buffer.of(byte)]), message)).toBeUndefined();
       bytes[at % bytes.length] = byte;

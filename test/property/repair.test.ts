@@ -39,7 +39,8 @@ describe('an anti-entropy session', () => {
     'leaves both replicas with the newest version of every key',
     async (writes) => {
       const clock = new VirtualClock();
-      const [here, there] = [new Replica(clock), new Replica(clock)];
+      const here = new Replica(clock);
+      const there = new Replica(clock);
       const newest = spread(writes, here, there);
       clock.advance(SETTLING_MS + 1);
       const wereEqual = here.store.inventory.root().join() === there.store.inventory.root().join();

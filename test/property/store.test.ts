@@ -129,7 +129,8 @@ const puts = fc
 
 const reads = fc.tuple(fc.constantFrom('get', 'entry'), key).map(([read, key]) =>
   command(`${read}(${JSON.stringify(key)})`, ({ naive }, { clock, store }) => {
-    const [found, expected] = [store[read](key), naive[read](key, clock.nowMs())];
+    const found = store[read](key);
+    const expected = naive[read](key, clock.nowMs());
     expect(found && { bytes: [...found.bytes], version: found.version, expiresAtMs: found.expiresAtMs }).toEqual(
       expected && { bytes: [...expected.bytes], version: expected.version, expiresAtMs: expected.expiresAtMs },
     );

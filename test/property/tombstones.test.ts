@@ -102,7 +102,8 @@ describe('tombstones', () => {
       .array(tombstones, { maxLength: 12 })
       .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length }))),
   ])('converge regardless of order and duplicates', ([all, other]) => {
-    const [one, two] = [open(), open()];
+    const one = open();
+    const two = open();
     for (const tombstone of all) one.set(tombstone);
     for (const tombstone of [...other, ...all]) two.set(tombstone);
     expect(new Set(two.all())).toEqual(new Set(one.all()));

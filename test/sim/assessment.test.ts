@@ -46,7 +46,8 @@ test('after two machines are replaced, old and new nodes agree on the state unti
 test('the small side of a partition neither advises nor allows removing the other side', async () => {
   const world = new World(3);
   const nodes = await startMany(world, 5);
-  const [small, large] = [nodes.slice(0, 2), nodes.slice(2)];
+  const small = nodes.slice(0, 2);
+  const large = nodes.slice(2);
   world.network.partition([small, large].map((side) => side.map(({ address }) => world.network.machineAt(address))));
   await world.run(4 * SETTLED_MS);
   const { core } = small[0] as SimNode;
@@ -90,7 +91,8 @@ test('an attached node on an open network believes only the notices of roots and
 });
 
 test('a calm node logs a lost quorum within seconds', async () => {
-  const [world, log] = [new World(3), new RecordingLog()];
+  const world = new World(3);
+  const log = new RecordingLog();
   const [{ core }, ...others] = (await startMany(world, 3)) as [SimNode, SimNode, SimNode];
   await world.run(SETTLED_MS);
   assessmentLogOf({ clock: core.clock, log }, core).start();

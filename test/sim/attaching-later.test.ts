@@ -52,7 +52,8 @@ async function startCluster(secret) {
   const [first] = await site.startAll('n', SEEDS, () => ({ seeds: SEEDS }));
   await site.put(first, 'private');
   const { network } = site.world;
-  const [route, blocked] = [network.route.bind(network), new Set()];
+  const route = network.route.bind(network);
+  const blocked = new Set();
   network.route = (from, to) => (blocked.has(`${from.address.host} ${to.host}`) ? undefined : route(from, to));
   return { site, block: (from, to) => blocked.add(`${at(from).host} ${at(to).host}`) };
 }
@@ -191,7 +192,8 @@ test.each([
 });
 
 test('a first node serves other machines after begin, also after a restart', async () => {
-  const [site, disk] = [new Site(), new SimDisk()];
+  const site = new Site();
+  const disk = new SimDisk();
   const first = startLaptop(site, { disk });
   await site.run(6);
   expect([first.servesNeighbour(), first.laptop.begin(), first.servesNeighbour()]).toEqual([false, true, true]);
@@ -298,7 +300,8 @@ for (const [layout, seedsOf] of Object.entries(LAYOUTS)) {
     [[2, 1, 3], 4],
     [[3, 1, 2], 4],
   ])(`if ${layout}, a cluster forms and restarts (order %j, %i s apart)`, async (order, seconds) => {
-    const [site, disks] = [new Site(), order.map(() => new SimDisk())];
+    const site = new Site();
+    const disks = order.map(() => new SimDisk());
     for (let run = 0; run < 2; run++) {
       const nodes = [];
       for (const machine of order) {
@@ -379,7 +382,8 @@ test('a node that was once its only voter, and then attached, neither decides no
 
 // The other voters have handed the cluster over to this node, so it has no other cluster to wait for.
 test("a cluster's last voter serves other machines after a restart, as it did before", async () => {
-  const [site, disk] = [new Site(), new SimDisk()];
+  const site = new Site();
+  const disk = new SimDisk();
   const first = startLaptop(site, { disk });
   await site.run(6);
   const seed = site.start('seed', 1);

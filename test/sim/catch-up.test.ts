@@ -3,11 +3,13 @@ import { network, OPEN } from './world/open-site.js';
 import { isReady, Site } from './world/site.js';
 
 /** 38 MiB, which take three seconds at the default limit. */
-const [COUNT, VALUE] = [100, new Uint8Array(400_000)];
+const COUNT = 100;
+const VALUE = new Uint8Array(400_000);
 const SET = { isRepairBandwidthSet: true };
 
 function fill({ core: { store, clock } }, bytes = VALUE): void {
-  const [createdMs, version] = [clock.nowMs(), clock.version('n1')];
+  const createdMs = clock.nowMs();
+  const version = clock.version('n1');
   for (let at = 0; at < COUNT; at++)
     store.put({ key: `k${at}`, bytes, createdMs, ttlSeconds: 600, expiresAtMs: createdMs + 600_000, version });
 }

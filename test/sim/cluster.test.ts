@@ -146,10 +146,8 @@ describe('Gossip over a network', () => {
   });
 
   it('seeds that start late merge the separate groups', async () => {
-    const [a, b] = [
-      { host: '10.9.0.1', port: 8080 },
-      { host: '10.9.0.2', port: 8080 },
-    ] as const;
+    const a = { host: '10.9.0.1', port: 8080 } as const;
+    const b = { host: '10.9.0.2', port: 8080 } as const;
     const c = world.startNode({ id: 'c', seeds: [a, b] });
     const d = world.startNode({ id: 'd', seeds: [a, b, c.address] });
     await world.run(200);

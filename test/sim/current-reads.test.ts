@@ -35,10 +35,14 @@ async function cluster(size = 3, seed = 1, configOf = (_machine: number): object
 describe.each([3, 4, 5])('with %i voters', (size) => {
   test.each([1, 2, 3])('a listing on any node shows each change at once (seed %i)', async (seed) => {
     const { site, nodes, child, list } = await cluster(size, seed);
-    const [rng, all, expected] = [site.world.fork('test'), [...nodes, child], new Map<string, string>()];
+    const rng = site.world.fork('test');
+    const all = [...nodes, child];
+    const expected = new Map<string, string>();
     const pick = (items) => items[Math.floor(rng.next() * items.length)];
     for (let step = 0; step < 60; step++) {
-      const [node, key, bytes] = [pick(all), `k${pick([1, 2, 3, 4, 5, 6, 7])}`, text(`v${step}`)];
+      const node = pick(all);
+      const key = `k${pick([1, 2, 3, 4, 5, 6, 7])}`;
+      const bytes = text(`v${step}`);
       const kind = pick(['put', 'change', 'delete']);
       const value = kind === 'change' ? { bytes, ttlSeconds: 600 } : undefined;
       const outcome = await site.result(

@@ -11,7 +11,8 @@ const PROMPT_MS = 3000;
 /** Migrates the first node to the last, where redirected clients call. Returns the longest call in milliseconds. */
 async function migrateUnderLoad(cluster: SimCluster): Promise<number> {
   const { world, seats } = cluster;
-  const [source, target] = [seats[0], seats.at(-1)];
+  const source = seats[0];
+  const target = seats.at(-1);
   const program = new Program(cluster, 'program');
   const client = program.connect([target], true);
   let longestMs = 0;
@@ -78,7 +79,8 @@ test.each([
   const { world, seats } = cluster;
   await recovered(cluster);
   await world.run(10_000);
-  const [source, target] = [seats[0], seats.at(-1)];
+  const source = seats[0];
+  const target = seats.at(-1);
   const client = new Program(cluster, 'program').connect([target], true);
   await finish(world, client.increment('counter'));
   await untilRedirecting(source, target, world);

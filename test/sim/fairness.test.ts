@@ -60,7 +60,8 @@ test.each([
   const { site, world, voters } = await cluster(3);
   await site.result(claim(voters[0]));
   await site.run(0.1);
-  const [second] = [turnOn(voters[1]), turnOn(voters[2], 1000)];
+  const second = turnOn(voters[1]);
+  turnOn(voters[2], 1000);
   await site.run(0.1);
   fault(world, voters[2]);
   const sinceMs = world.elapsedMs;
@@ -136,7 +137,8 @@ describe.each([3, 5])('on %i nodes', (size) => {
     await run(counting(), voters[0]);
     await site.run(0.05);
     world.stall(voters[0], 5000);
-    const [sinceMs, { jobs }] = [world.elapsedMs, voters[2].core];
+    const sinceMs = world.elapsedMs;
+    const { jobs } = voters[2].core;
     const inFlight = jobs.run(counting());
     await site.run(0.001);
     const counted = Promise.all([inFlight, jobs.run(counting())]);
@@ -160,7 +162,8 @@ describe.each([3, 5])('on %i nodes', (size) => {
 
   test('short freezes leave no task leased to nobody', async () => {
     const { site, world, voters, run } = await cluster(size);
-    const [ran, rng] = [[], world.fork('freezes')];
+    const ran = [];
+    const rng = world.fork('freezes');
     for (const { core, clock } of [...voters, ...voters]) {
       const settle = (call) =>
         core.jobs.run(call).then((outcome) => (outcome.kind === 'unknown' ? settle(call) : outcome));
@@ -187,7 +190,8 @@ describe.each([3, 5])('on %i nodes', (size) => {
 
   test('a busy counter has no unknown outcome when its window starts again', async () => {
     const { site, world, nodes } = await cluster(size);
-    const [kinds, endMs] = [new Set(), world.elapsedMs + 2200];
+    const kinds = new Set();
+    const endMs = world.elapsedMs + 2200;
     const count = async ({ core, clock }) => {
       while (world.elapsedMs < endMs) {
         kinds.add((await core.jobs.run(counting({ ttlSeconds: 1 }))).kind);
@@ -224,7 +228,8 @@ test('two competing voters do not wait for a frozen third', async () => {
 test('a flood is refused or done, and a renewal passes it', async () => {
   const { site, nodes, run, take } = await cluster(3);
   await run(adding('a'));
-  const [{ id, leaseId }, { jobs }] = [await take(), nodes[2].core];
+  const { id, leaseId } = await take();
+  const { jobs } = nodes[2].core;
   const kinds = [];
   const flood = times(10_100, (at) => jobs.run({ ...counting(), key: `k${at}` }).then(({ kind }) => kinds.push(kind)));
   expect(await run({ kind: 'renew', queue, id, leaseId, leaseSeconds: 10 })).toMatchObject({ kind: 'leased' });
@@ -243,7 +248,9 @@ test('large tasks that are taken together all arrive', async () => {
 test('a waiter that loses its turn to a rival is still first when it asks again', async () => {
   const { site, nodes } = await cluster(3);
   const [loser, rival, later] = nodes;
-  const [{ turns }, requestId, served] = [loser.core.jobs, newId(), []];
+  const { turns } = loser.core.jobs;
+  const requestId = newId();
+  const served = [];
   expect(await site.result(turns.begin('lock', requestId, 0).result)).toBe(true);
   const put = (core) =>
     VALUE_CALLS.put.run(core, {

@@ -97,7 +97,8 @@ test.each([
   ['has run alone', true, 'written'],
   ['has only waited', false, 'undecided'],
 ])('a node that %s does the same after a restart', async (_, startAlone, kind) => {
-  const [disk, seeds] = [new SimDisk(), [1, 2, 3]];
+  const disk = new SimDisk();
+  const seeds = [1, 2, 3];
   const { site, nodes, claim } = await startSome([1], seeds, { disk, config: { startAlone } });
   await site.stop(nodes[0]);
   const restarted = site.start('n1', 1, { seeds, disk });

@@ -72,7 +72,8 @@ describe.each([3, 5])('the order of tasks on %i nodes', (size) => {
     for (let index = 0; index < 39; index++) await take(voters[0]);
     await run(adding('t40'), voters[0]);
     world[fault](voters[0]);
-    const [sinceMs, node] = [world.elapsedMs, voters[2]];
+    const sinceMs = world.elapsedMs;
+    const node = voters[2];
     await run(adding('t41'), node);
     expect(world.elapsedMs - sinceMs).toBeLessThan(2500);
     expect([await take(node), await take(node), await take(node)].map(({ id }) => id)).toEqual(['t39', 't40', 't41']);
@@ -134,7 +135,8 @@ test('a task returns when its lease ends, is set aside after its last attempt, a
 test('a repeated add or take has no second effect', async () => {
   const { run, take } = await cluster(3);
   const id = newId();
-  const [add, request] = [adding(id, { requestId: id }), taking()];
+  const add = adding(id, { requestId: id });
+  const request = taking();
   await run(add);
   await run(adding('other'));
   await run(request);

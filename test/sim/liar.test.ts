@@ -35,7 +35,9 @@ test("a new root doesn't spread a goodbye that a volunteer has sent under anothe
   const world = new World(1);
   const network = new OpenNetwork(world, 'lan', 3_600_000);
   const start = (): SimNode => network.start('r', false);
-  const [victim, witness, lost] = [start(), start(), start()];
+  const victim = start();
+  const witness = start();
+  const lost = start();
   network.publish([victim, witness, lost]);
   await world.run(8000);
   world.kill(lost);
@@ -60,7 +62,9 @@ test.each([1, 2, 3])('a volunteer keeps its id if a liar has used it at a restar
   const world = new World(seed);
   const network = new OpenNetwork(world, 'lan', 3_600_000);
   const start = (): SimNode => network.start('r', false);
-  const [first, second, lost] = [start(), start(), start()];
+  const first = start();
+  const second = start();
+  const lost = start();
   network.publish([first, second, lost]);
   const victim = network.start('v', false);
   await world.run(8000);

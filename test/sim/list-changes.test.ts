@@ -9,7 +9,8 @@ const upTo = (count) => Array.from({ length: count }, (_, index) => index + 1);
 /** Node `n` has the id `n<n>` and its own disk, and normally runs on machine `n`. */
 async function cluster(size) {
   const site = new Site();
-  const [nodes, disks] = [[], []];
+  const nodes = [];
+  const disks = [];
   const startOn = (n, machine) => {
     disks[n] ??= new SimDisk();
     nodes[n] = site.start(`n${n}`, machine, { seeds: upTo(size), disk: disks[n] });

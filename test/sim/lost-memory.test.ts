@@ -16,7 +16,8 @@ async function cluster(size, { hasDisks = true, configOf = () => ({}) } = {}) {
   const site = new Site();
   const { world } = site;
   const machines = Array.from({ length: size }, (_, index) => index + 1);
-  const [nodes, disks] = [{}, {}];
+  const nodes = {};
+  const disks = {};
   const start = (machine, config = configOf(machine)) => {
     if (hasDisks) disks[machine] ??= new SimDisk();
     nodes[machine] = site.start(`n${machine}`, machine, { seeds: machines, disk: disks[machine], config });

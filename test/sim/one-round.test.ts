@@ -65,7 +65,8 @@ describe.each([3, 5, 9])('a cluster of %i', (size) => {
 
   test.each([0, 5])('keeps a lock for %i s whose proposer was cut off before it could commit', async (seconds) => {
     const { site, world, nodes, voters, change } = await cluster(size);
-    const [proposer, rival] = [voters[0], voters.at(-1)];
+    const proposer = voters[0];
+    const rival = voters.at(-1);
     const granted = proposer.change({ key: 'lock', condition: HELD_IF_ABSENT, value: VALUE });
     await world.run(ROUND_MS * (size <= 4 ? 0.75 : 1.75));
     for (const { machine } of nodes) world.network.setLink(proposer.machine, machine, { path: 'silent' });
@@ -77,7 +78,8 @@ describe.each([3, 5, 9])('a cluster of %i', (size) => {
 
   test("doesn't create a key over a plain write that the proposer has missed", async () => {
     const { site, world, voters, change } = await cluster(size);
-    const [writer, proposer] = [voters[0], voters.at(-1)];
+    const writer = voters[0];
+    const proposer = voters.at(-1);
     world.network.setLink(writer.machine, proposer.machine, { path: 'silent' });
     expect([await site.put(writer, 'plain'), proposer.get('plain')]).toEqual([201, undefined]);
     expect(await change(proposer, 'plain', HELD_IF_ABSENT, VALUE)).toMatch(/^unmet/);

@@ -7,7 +7,11 @@ const SECOND_MS = 1000;
 
 let world: World;
 let nodes: SimNode[];
-let [a, b, c, d, e]: SimNode[] = [];
+let a: SimNode;
+let b: SimNode;
+let c: SimNode;
+let d: SimNode;
+let e: SimNode;
 
 beforeEach(async () => {
   world = new World(7);
@@ -124,7 +128,8 @@ describe('a node that died before the queried node started', () => {
   });
 
   test('is listed, and can be removed everywhere', async () => {
-    const [nodes, node] = [again.core.operations.nodes(), again.core.operations.node(e.id)];
+    const nodes = again.core.operations.nodes();
+    const node = again.core.operations.node(e.id);
     expect((await nodes).map(({ id, state }) => `${id} ${state}`)).toEqual([
       ...['n2 alive', 'n1 alive', 'n3 alive', 'n4 alive', 'n5 dead'],
     ]);

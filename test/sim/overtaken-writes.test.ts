@@ -15,7 +15,8 @@ test.each([
     await site.run(6);
     const child = site.start('child', 20, { seeds: [1], config: { inbound: 'false' } });
     await site.run(20);
-    const [staying, going] = [nodes.slice(0, left), nodes.slice(left)];
+    const staying = nodes.slice(0, left);
+    const going = nodes.slice(left);
     for (const node of going) {
       const answer = node.answer.bind(node);
       node.answer = (request) => (Buffer.from(request.body).includes('key#1') ? undefined : answer(request));

@@ -331,7 +331,8 @@ test.each([
 test.each([0, 1])("quick restarts in turn don't stop purges, if each takes %f s", async (downS) => {
   const { site, nodes, restart, churn, until } = await setUp(3, () => ({ maxStorageBytes: 4 * CAP }));
   for (let turn = 0; turn < 36; turn++) {
-    const [at, other] = [turn % 3, nodes[(turn + 1) % 3]];
+    const at = turn % 3;
+    const other = nodes[(turn + 1) % 3];
     for (let tries = 0; !(await site.next(other)).ok; tries++) {
       expect(tries).toBeLessThan(300);
       await site.run(0.1);
@@ -553,7 +554,8 @@ describe.each([
     await until(() => members.every(({ core }) => core.store.expired('session')), 600_000);
     await site.run(5);
     for (const { core, clock } of members) {
-      const [createdMs, version] = [clock.nowMs(), { ms: 1, logical: 0, origin: 'other' }];
+      const createdMs = clock.nowMs();
+      const version = { ms: 1, logical: 0, origin: 'other' };
       const entry = { bytes: Buffer.of(1), createdMs, ttlSeconds: 1, expiresAtMs: createdMs + 1000, version };
       for (let at = 0; at < MAX_EXPIRED_VERSIONS + 100; at++) core.store.put({ ...entry, key: `hit/${at}` });
     }

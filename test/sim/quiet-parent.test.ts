@@ -27,8 +27,10 @@ async function attached(seed: number, size: number, parent = 0) {
   await world.run(20_000 + world.fork('phase').next() * 1000);
   const program = new Program(cluster, 'program');
   program.wall.offsetMs = 0;
-  const [client, other] = [program.connect([seat]), program.connect(seats.slice(-1))];
-  const [child, members] = [seat.node as SimNode, seats.map(({ node }) => node) as [SimNode, ...SimNode[]]];
+  const client = program.connect([seat]);
+  const other = program.connect(seats.slice(-1));
+  const child = seat.node as SimNode;
+  const members = seats.map(({ node }) => node) as [SimNode, ...SimNode[]];
   const moves = () => Object.values(child.core.tree.transient.status.reattachments.counts).reduce((a, b) => a + b);
   return { world, child, members, client, other, moves };
 }
@@ -50,11 +52,13 @@ const CALLS: Record<string, (client: Repram, serial: number) => Promise<unknown>
 
 /** Makes every kind of call around a fault. Returns the calls that threw, and those that paused for too long. */
 async function callThrough({ world, client }: Stage, fault: () => void) {
-  const [failed, slow]: [string[], string[]] = [[], []];
+  const failed: string[] = [];
+  const slow: string[] = [];
   const endMs = world.elapsedMs + FROZEN_MS + 3000;
   world.after(1000, fault);
   const loops = Object.entries(CALLS).map(async ([name, call]) => {
-    for (let [serial, lastMs] = [0, world.elapsedMs]; lastMs < endMs; serial++) {
+    let lastMs = world.elapsedMs;
+    for (let serial = 0; lastMs < endMs; serial++) {
       await world.clock.sleep(100);
       try {
         await call(client, serial);

@@ -7,7 +7,11 @@ const VALUES = 50;
 const QUIET_MS = 30 * SECOND_MS;
 
 let world: World;
-let [a, b, c, d, e]: SimNode[] = [];
+let a: SimNode;
+let b: SimNode;
+let c: SimNode;
+let d: SimNode;
+let e: SimNode;
 
 /** Partitions d and e from the others, so that writes to them are stored only on their side. */
 beforeEach(async () => {

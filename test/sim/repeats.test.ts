@@ -28,7 +28,8 @@ async function repeating(size = 3, configOf = undefined) {
 describe.each([1, 3, 5, 9])('on %i nodes, a repeat on any node', (size) => {
   test('gets the first result of a create and a delete, whatever has happened since', async () => {
     const { site, nodes, create, remove, attempts } = await repeating(size);
-    const [created, deleted] = [attempts(), attempts()];
+    const created = attempts();
+    const deleted = attempts();
     const { entry } = await create(nodes[0], created[0]);
     const expectCreated = async () => {
       for (const [node, id] of nodes.flatMap((each) => created.map((text) => [each, text])))

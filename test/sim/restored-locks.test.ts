@@ -222,7 +222,8 @@ describe('a lock whose end one voter has missed', () => {
     const holder = program.connect([frozen, a, b], true);
     await run(async () => (await holder.claim('first lock', { ttl: 600 })).release());
     await world.run(1000);
-    const [{ commit }, thawMs] = [Polls.prototype, world.elapsedMs + 16_000];
+    const { commit } = Polls.prototype;
+    const thawMs = world.elapsedMs + 16_000;
     const spy = vi.spyOn(Polls.prototype, 'commit').mockImplementationOnce(function (...args) {
       world.stall(frozen.node, 16_000);
       frozen.node.process.input(() => commit.apply(this, args));

@@ -15,7 +15,9 @@ const newId = () => String(++ids).padStart(16, '0');
 async function cluster(size, hasDisks = false) {
   const site = new Site();
   const machines = Array.from({ length: size }, (_, index) => index + 1);
-  const [nodes, disks, adopters] = [{}, {}, {}];
+  const nodes = {};
+  const disks = {};
+  const adopters = {};
   let isLost = (_question, _to) => false;
   const lose = (rule) => {
     isLost = rule;
@@ -56,7 +58,8 @@ describe('a sole voter and the other nodes have swapped their lists', () => {
   async function swapped(size, hasDisks, fault) {
     const parts = await cluster(size, hasDisks);
     const { site, nodes, adopters, machines, lose, start, claim } = parts;
-    const [sole, later] = [size + 1, adopters[1].list];
+    const sole = size + 1;
+    const later = adopters[1].list;
     lose(({ op }) => op === 'voters' || op === 'succeed');
     start(sole);
     await site.run(3);

@@ -11,7 +11,8 @@ test.each(['mixed', 'tree-faults', 'programs'])(
     const scenario = CATALOGUE.get(name);
     if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
     const logged = () => runScenario(scenario, SEED, () => undefined);
-    const [one, again] = [await logged(), await logged()];
+    const one = await logged();
+    const again = await logged();
     expect(one.violation).toBeUndefined();
     expect(one.events).toBeGreaterThan(0);
     expect(again).toEqual(one);

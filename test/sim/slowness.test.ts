@@ -76,7 +76,8 @@ test('copying costs time only on the chosen node, and for the chosen keys', asyn
 });
 
 test('a hung disk finishes its writes only when it recovers', async () => {
-  const [world, disk] = [new World(7), new SimDisk()];
+  const world = new World(7);
+  const disk = new SimDisk();
   disk.isHung = true;
   world.startNode({ disk });
   await world.run(30_000);

@@ -83,7 +83,9 @@ describe('a cache', () => {
   test('serves nothing that has changed while it was offline', async () => {
     const { site, nodes, child, put, read, list, remove, offline, wait, watch } = await laptop();
     for (const key of ['n/changed', 'n/deleted', 'n/awaited']) await put(child, key, 'old');
-    const [events, created, deleted] = [await watch('n/'), wait('n/new'), wait('n/awaited', '*')];
+    const events = await watch('n/');
+    const created = wait('n/new');
+    const deleted = wait('n/awaited', '*');
     await offline(async () => {
       for (const key of ['n/changed', 'n/new']) await put(nodes[0], key, 'new');
       for (const key of ['n/deleted', 'n/awaited']) await remove(key);

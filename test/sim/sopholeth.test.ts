@@ -100,7 +100,8 @@ describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (se
   test('our nodes send each other nothing of its dialect', async () => {
     const { site, upstream } = stage();
     const nodes = await site.startAll('n', [1, 2, 3], () => ({ seeds: [1] }));
-    const [writer, received] = [upstream('s4', 4, [1]), []];
+    const writer = upstream('s4', 4, [1]);
+    const received = [];
     for (const node of nodes) {
       const answer = node.answer.bind(node);
       node.answer = (request, ...rest) => {

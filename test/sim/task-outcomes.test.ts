@@ -143,7 +143,8 @@ test('a time limit ends renewals, and a retry after the TTL says that the task h
 test('a repeated cancel leaves the next task alone, and clear empties only its queue', async () => {
   const { site, nodes, run, take } = await cluster(3);
   await run(adding('a'));
-  const [task, cancel] = [await take(), cancelling('a')];
+  const task = await take();
+  const cancel = cancelling('a');
   await run(cancel);
   expect(await run(ending('renew', task))).toMatchObject({ why: 'cancelled' });
   await run(adding('a'));

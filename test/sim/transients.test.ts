@@ -34,7 +34,8 @@ it('a new node accepts no attached nodes while it waits for its seeds, for at mo
   const world = new World(3);
   const dark = world.network.machineAt({ host: '10.9.9.9', port: 8080 });
   dark.hasPower = false;
-  const [node, lone] = [world.startNode({ seeds: [dark.address] }), world.startNode()];
+  const node = world.startNode({ seeds: [dark.address] });
+  const lone = world.startNode();
   await world.run(900);
   expect([node.core.tree.mayAccept, lone.core.tree.mayAccept]).toEqual([false, true]);
   await world.run(200);

@@ -34,8 +34,10 @@ export function anchorOf(heading: string): string {
 export async function expectGenerated(page: string, sections: Readonly<Record<string, string>>): Promise<void> {
   let text = readFileSync(page, 'utf8');
   for (const [name, section] of Object.entries(sections)) {
-    const [begin, end] = [`<!-- ${name}: written by "npm run docs" -->`, `<!-- end of ${name} -->`];
-    const [from, to] = [text.indexOf(begin), text.indexOf(end)];
+    const begin = `<!-- ${name}: written by "npm run docs" -->`;
+    const end = `<!-- end of ${name} -->`;
+    const from = text.indexOf(begin);
+    const to = text.indexOf(end);
     expect(from >= 0 && to > from, `${page} needs the lines ${begin} and ${end}`).toBe(true);
     text = `${text.slice(0, from)}${begin}\n\n${section}\n\n${text.slice(to)}`;
   }

@@ -6,7 +6,9 @@ import type { UpstreamPost } from '../sim/upstream/parts.js';
 import { UpstreamNode } from '../sim/upstream/upstream-node.js';
 
 const setting = (name: string): string => process.env[`NODE_${name}`] ?? '';
-const [id, enclave, secret] = [setting('ID'), setting('ENCLAVE'), setting('CLUSTER_SECRET')];
+const id = setting('ID');
+const enclave = setting('ENCLAVE');
+const secret = setting('CLUSTER_SECRET');
 const address = { host: setting('ADDRESS') || '127.0.0.1', port: Number(setting('HTTP_PORT')) };
 const seeds = setting('PEERS')
   .split(',')

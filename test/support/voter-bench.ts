@@ -45,7 +45,8 @@ export class VoterBench {
   readonly peers: Peers;
 
   constructor(self: Partial<Self> = {}) {
-    const [clock, transport] = [new ClusterClock(this.time), new ScriptedTransport(this.time)];
+    const clock = new ClusterClock(this.time);
+    const transport = new ScriptedTransport(this.time);
     this.ports = { clock, transport, metrics: new ReadableMetrics(), log: new RecordingLog(), rng: new SeededRng(7) };
     this.peers = new Peers(this.ports, { ...SELF, incarnation: 1000, conflicts: new Map(), ...self });
   }

@@ -17,7 +17,8 @@ export function holdAcks(bench: ClusterBench): (from: string) => Promise<void> {
   const { onSend } = bench.transport;
   bench.transport.onSend = (to, message, timeoutMs) => {
     if (putsIn(message).length === 0) return onSend(to, message, timeoutMs);
-    const [from, { messageId, timestampS }] = [to.host.replace('.test', ''), message];
+    const from = to.host.replace('.test', '');
+    const { messageId, timestampS } = message;
     const ack = { type: 'ACK', from, to: SELF.id, messageId, timestampS, key: '' } as const;
     const hold = (send: () => void): void => void held.set(from, [...(held.get(from) ?? []), send]);
     if (message.type === 'PUT') {

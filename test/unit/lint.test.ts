@@ -18,8 +18,9 @@ function lint(planted: readonly Planted[]): { readonly status: number | null; re
   const tools: Planted[] = [
     ['biome.json', JSON.stringify({ ...BIOME, vcs: { enabled: false }, formatter: { enabled: false } })],
     ['scripts/check-layers.mjs', `import '${pathToFileURL('scripts/check-layers.mjs')}';`],
+    ['scripts/check-declarations.mjs', `import '${pathToFileURL('scripts/check-declarations.mjs')}';`],
   ];
-  for (const folder of ['src', 'bench']) mkdirSync(join(cwd, folder));
+  for (const folder of ['src', 'test', 'bench', 'examples']) mkdirSync(join(cwd, folder));
   for (const [file, code] of [...tools, ...planted]) {
     mkdirSync(dirname(join(cwd, file)), { recursive: true });
     writeFileSync(join(cwd, file), code);
@@ -48,6 +49,13 @@ test('lint accepts code that follows the rules', () => {
     ['src/page/a.ts', "export type { X } from '../api/x.js';"],
   ]);
   expect(status, output).toBe(0);
+});
+
+test('lint rejects declarations that are packed into one line', () => {
+  expectRejected([
+    ['src/node/a.ts', 'export const [a, b] = [1, 2];', 'one variable'],
+    ['test/a.ts', 'export const [a, b] = [1, 2] as const;', 'one variable'],
+  ]);
 });
 
 test('lint rejects a violation of each layer rule', () => {

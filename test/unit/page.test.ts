@@ -227,7 +227,8 @@ test.each([
   const layout = layoutOf([nodes], { substrates: nodes, transients }, width, height);
   expect(layout.transients).toHaveLength(attached);
   expect(2 * layout.size).toBeLessThanOrEqual(layout.spacing);
-  const [middleX, middleY] = [width / 2, height / 2];
+  const middleX = width / 2;
+  const middleY = height / 2;
   for (const { x, y } of [...layout.substrates, ...layout.transients]) {
     expect(Math.hypot(x - middleX, y - middleY)).toBeLessThanOrEqual(Math.min(width, height) / 2);
   }

@@ -180,7 +180,8 @@ export const transientsGroup = group<Arena>(
       checkOfEachKind(async (arena, kind) => {
         const bench = await TransientBench.open(arena, kind);
         try {
-          const [full, free] = [await bench.parent('full'), await bench.parent('free')];
+          const full = await bench.parent('full');
+          const free = await bench.parent('free');
           full.conduct.answer = 'goodbye';
           full.conduct.alternatives = [free.info];
           const node = await bench.start([full]);

@@ -156,12 +156,15 @@ export class OpenNetwork {
 
   /** Starts a check: joins, and stores another client's value and lock. */
   async prepare(): Promise<Scene> {
-    [this.#faults, this.#sent] = [[], 0];
+    this.#faults = [];
+    this.#sent = 0;
     const roots = await this.join();
     const { node } = roots[0] as Root;
     const keyOf = (name: string): string => `${name}-${this.#scenes}`;
     this.#scenes++;
-    const [key, text, heldKey] = [keyOf('value'), 'of another client', keyOf('held')];
+    const key = keyOf('value');
+    const text = 'of another client';
+    const heldKey = keyOf('held');
     expectEqual(await node.put(key, text, DAY_S), 201, 'a write before the check');
     expectEqual(await lock(node, heldKey), 201, 'a lock before the check');
     for (const other of this.nodes) await eventually(() => other.get(key), `${key} on ${other.id}`, SETTLE_MS);

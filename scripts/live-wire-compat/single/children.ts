@@ -317,7 +317,8 @@ export const childWritesGroup = group<Subject>('Writes to and from children', {
   'child.other-enclave: A PUT from a child in another enclave goes only to the members and children of that enclave (WebSocket attachment)':
     relayCheck(async (nursery) => {
       const { subject } = nursery;
-      const [home, foreigner] = [await subject.peer('home'), await subject.peer('tree-elsewhere', APART)];
+      const home = await subject.peer('home');
+      const foreigner = await subject.peer('tree-elsewhere', APART);
       const near = await nursery.attach('near');
       const [writer, sibling] = await attachBoth(nursery, APART);
       const marks = [home.inbox.mark(), foreigner.inbox.mark()] as const;

@@ -23,7 +23,8 @@ async function speaks(subject: Subject, dialect: Dialect): Promise<boolean> {
 export const dialectsGroup = group<Subject>('Dialects', {
   "dialect.asks: The node asks a peer for its members in that peer's dialect (Messages: SYNC)": async (subject) => {
     if ((await subject.topology()).length > 1) return skipped('the node has other peers, so its sync is random');
-    const [{ inbox }, { syncRequest }] = [await subject.peer('home'), subject.dialect];
+    const { inbox } = await subject.peer('home');
+    const { syncRequest } = subject.dialect;
     return inbox
       .waitFor(syncRequest, 0, subject.timing.answerMs, ({ type }) => type === syncRequest)
       .then(
@@ -42,7 +43,8 @@ export const dialectsGroup = group<Subject>('Dialects', {
   'dialect.origin [info]: A joiner with http_origin is reached there, and not at its own port (Sopholeth: http_origin)':
     async (subject) => {
       if (subject.dialect !== SOPHOLETH) return skipped('only Sopholeth has that field');
-      const [proxy, hidden] = [await subject.open('proxied', 'elsewhere'), await subject.open('hidden', 'elsewhere')];
+      const proxy = await subject.open('proxied', 'elsewhere');
+      const hidden = await subject.open('hidden', 'elsewhere');
       const { id, address, http_port: port } = proxy.info;
       const origin = `http://${address.includes(':') ? `[${address}]` : address}:${port}`;
       Object.assign(proxy.info, { http_port: hidden.info.http_port, http_origin: origin });
@@ -55,7 +57,8 @@ export const dialectsGroup = group<Subject>('Dialects', {
   'dialect.refused [info]: A value that gets 413 is sent once, and a later missed write is resent (Sopholeth: size limit)':
     async (subject) => {
       const { conduct, inbox } = await subject.peer('home');
-      const [large, missed] = [subject.key('refused'), subject.key('missed')];
+      const large = subject.key('refused');
+      const missed = subject.key('missed');
       const attempts = (key: string): number => inbox.since(0, (message) => message.key === key).length;
       conduct.status = ({ key }) => {
         if (key === large) return 413;

@@ -280,7 +280,8 @@ export const deliveriesGroup = group<Subject>('Writes from peers', {
     },
   'delivery.not-forwarded: A node with up to 10 enclave peers does not forward the writes it receives (Messages: fan-out)':
     async (subject) => {
-      const [home, second] = [await subject.peer('home'), await subject.peer('second')];
+      const home = await subject.peer('home');
+      const second = await subject.peer('second');
       const chance = await subject.chanceOfFanOut();
       if (chance !== undefined) return skipped(chance);
       const put = home.message('PUT', {

@@ -21,7 +21,8 @@ const JOIN_STATUS: Readonly<Record<Exclude<JoinAnswer['kind'], 'joined' | 'attac
 /** Admin routes to create a join token and to join a cluster with one. */
 export function invitationRoutes({ core: { invitations }, bodies }: AdminParts): AdminRoutes {
   const create = ({ res, query }: AdminRequest): void => {
-    const [ttl, once] = [ttlIn(query), flagIn(query, 'once')];
+    const ttl = ttlIn(query);
+    const once = flagIn(query, 'once');
     if (!ttl.ok) return replyText(res, 400, ttl.detail ?? 'Bad request');
     if (!once.ok) return replyText(res, 400, once.detail ?? 'Bad request');
     const answer = invitations.create({ once: once.value, ...(ttl.value && { ttlMs: ttl.value * 1000 }) });

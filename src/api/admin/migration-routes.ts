@@ -108,7 +108,8 @@ function wishIn(bytes: Uint8Array): Parsed<MigrationWish & { readonly dryRun: bo
   if (unknown !== undefined) {
     return refuse(`Expected ${FORM}, but got the unknown field ${quoted(unknown)}${didYouMean(unknown, FIELDS)}`);
   }
-  const [source, target] = [idIn(wish, 'source'), idIn(wish, 'target')];
+  const source = idIn(wish, 'source');
+  const target = idIn(wish, 'target');
   if (!source.ok) return source;
   if (!target.ok) return target;
   const { dry_run: dryRun = false } = wish;

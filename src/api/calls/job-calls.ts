@@ -254,7 +254,8 @@ const SINGLE_CALLS = {
       if (!result.ok) return invalid(result);
       const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
       if (!limit.ok) return invalid(limit);
-      const [resultSeconds, limitSeconds] = [result.value || undefined, limit.value || undefined];
+      const resultSeconds = result.value || undefined;
+      const limitSeconds = limit.value || undefined;
       const outcome = await run({
         kind: 'add',
         queue,

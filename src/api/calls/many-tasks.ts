@@ -53,7 +53,8 @@ function callOf(task: unknown, signature: Signature, shared: Partial<Arguments>)
       return refuse('Invalid task: a parameter must be a string or a number');
     fields.push([name, String(value)]);
   }
-  const [args, data] = [parseFields(signature, fields), dataOf(task)];
+  const args = parseFields(signature, fields);
+  const data = dataOf(task);
   if (!args.ok) return args;
   // Two spreads in one object take several times as long.
   return data.ok ? accept({ args: Object.assign({}, shared, args.value), data: data.value }) : data;

@@ -106,7 +106,9 @@ function keysUnder(store: Pick<Store, 'keys'>, prefixes: readonly string[]): Pic
 /** An empty `limit` is treated as absent, like an empty TTL. */
 function keyQuery(query: string): Parsed<Pick<KeyQuery, 'prefix' | 'cursor' | 'limit'>> {
   const search = new URLSearchParams(query);
-  const [prefix, cursor, limit] = [search.get('prefix'), search.get('cursor'), parameterIn(search, 'limit') ?? ''];
+  const prefix = search.get('prefix');
+  const cursor = search.get('cursor');
+  const limit = parameterIn(search, 'limit') ?? '';
   const most = /^\d+$/.test(limit) ? Number(limit) : 0;
   if (limit !== '' && most === 0) {
     return refuse(`Invalid limit ${quoted(limit)}: expected a positive integer, or omit it to list all keys`);
@@ -182,7 +184,9 @@ async function* fetchedList(
   itemOf: ((entry: Entry) => object) | undefined,
   maxValueBytes: number | undefined,
 ): AsyncGenerator<Buffer, Buffer, undefined> {
-  let [text, separator, last] = [openingOf(maxValueBytes), '', ''];
+  let text = openingOf(maxValueBytes);
+  let separator = '';
+  let last = '';
   let remaining = query.limit ?? Number.POSITIVE_INFINITY;
   for await (const keys of pagesOf(source, prefixes, query)) {
     const listed = keys.slice(0, remaining);

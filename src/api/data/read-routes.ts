@@ -59,7 +59,8 @@ export class ReadRoutes {
     source: KeySource | undefined,
   ): Promise<void> {
     const { clock, store } = this.#parts.core;
-    const [items, missing]: [object[], string[]] = [[], []];
+    const items: object[] = [];
+    const missing: string[] = [];
     let room = MAX_VALUES_BYTES;
     const add = (entry: Entry | undefined): void => {
       if (entry === undefined) return void missing.push(keys[items.length + missing.length] as string);

@@ -183,7 +183,8 @@ export class WatchRoutes {
   /** Joins as many events as a poll may get now. The client asks for the rest with the last id. */
   #answerOf(events: readonly Buffer[]): Buffer {
     const maxBytes = this.#pollBytes.next;
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     // The first event is only the `hello`.
     for (; count < events.length && (count < 2 || bytes <= maxBytes); count++) bytes += events[count]?.byteLength ?? 0;
     this.#pollBytes.spend(bytes);
@@ -249,7 +250,8 @@ export class WatchRoutes {
     const begin = since ?? this.#changes.lastId;
     const { from, hasGap, events } = this.#changes.after(begin);
     const missed: Buffer[] = [];
-    let [bytes, after] = [0, from];
+    let bytes = 0;
+    let after = from;
     for (const change of events.toReversed()) {
       if (!startsWithAny(change.key, prefixes)) continue;
       const event = this.#format(change, maxValueBytes);

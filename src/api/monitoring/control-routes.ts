@@ -97,7 +97,8 @@ export function controlRoutes(
   };
   const status: Handler = async (req, res, { query }, scope) => {
     const view = isVerbose(query) ? await surveyed(scope) : undefined;
-    const [uptimeMs, rateLimit] = [clock.monotonicMs() - startedMs, rateLimitFor(req, config)];
+    const uptimeMs = clock.monotonicMs() - startedMs;
+    const rateLimit = rateLimitFor(req, config);
     replyJson(res, 200, { ...health(), ...valuesOf(STATUS_FIELDS, { core, scope, uptimeMs, rateLimit, omega, view }) });
   };
   const peers: Handler = async (req, res, target, scope) => {

@@ -147,7 +147,8 @@ function isAmong(audience: Audience, address: string, { ranges }: EntrySettings,
   if (audience === 'anyone') return true;
   const ip = ipOf(address);
   if (ip === undefined) return false;
-  const [kind, text] = [ip.range(), ip.toString()];
+  const kind = ip.range();
+  const text = ip.toString();
   const isThisMachine = kind === 'loopback' || around.own.has(text);
   if (isThisMachine || ranges.some((range) => isInRange(ip, range))) return true;
   return audience === 'private' && (PRIVATE_RANGES.has(kind) || around.peers.has(text));

@@ -58,7 +58,8 @@ export class KnownAddresses {
   look(): Promise<void> {
     // Behind NAT, the node's own address is on none of its interfaces. Neighbours share it, so it isn't this machine.
     const hosts = this.#nodes().map(({ host }) => host);
-    const [key, atMs] = [hosts.join(), this.#ports.clock.monotonicMs()];
+    const key = hosts.join();
+    const atMs = this.#ports.clock.monotonicMs();
     const last = this.#last;
     if (last?.key === key && atMs - last.atMs < APART_MS) return last.done;
     // An earlier look must not finish later and overwrite this one.

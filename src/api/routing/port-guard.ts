@@ -177,7 +177,8 @@ export class PortGuard {
 
   #refuse(visit: Visit): EntryRefusal {
     const refusal = this.#refusalOf(visit) as EntryRefusal;
-    const [{ reason, text, stranger = '' }, nowMs] = [refusal, this.#ports.clock.monotonicMs()];
+    const { reason, text, stranger = '' } = refusal;
+    const nowMs = this.#ports.clock.monotonicMs();
     if (reason === 'undecided') return refusal;
     this.#refusals[reason].inc();
     const node = visit.route === 'peers' ? ipOf(stranger) : undefined;

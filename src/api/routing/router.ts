@@ -166,7 +166,10 @@ export class Router {
     this.#unread = new UnreadAnswers(ports, config);
     this.admission = new RequestAdmission(ports, config, core.state, ports.peerCertificates);
     this.guard = new PortGuard(ports, config, core);
-    const [counts, bodies, unread, admission] = [this.#counts, this.#bodies, this.#unread, this.admission];
+    const counts = this.#counts;
+    const bodies = this.#bodies;
+    const unread = this.#unread;
+    const admission = this.admission;
     core.store.onRelease((entry) => unread.releasedByStore(entry));
 
     const handler = new PeerHandler(metrics, core, omega && (() => omega.admitsJoiners()));
@@ -180,7 +183,8 @@ export class Router {
       isCutOff: () => core.state.now.isCutOff,
       watchParent: () => core.tree.transient.watchParent(),
     });
-    const [answers, writes] = [new AnswerWriter(ports, unread), new InFlight()];
+    const answers = new AnswerWriter(ports, unread);
+    const writes = new InFlight();
     const changes = new ValueChanges(core, writes);
     const memberList = new MemberList(core);
     const parts = { core, bodies, answers, admission, counts, changes, writes, waits, memberList };

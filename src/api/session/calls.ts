@@ -226,7 +226,8 @@ export class SessionCalls {
     const { access } = this.#parts;
     const { rights, token } = session;
     if (rights?.revision === access.revision) return rights;
-    const [read, write] = [access.refusalOf(token, 'read'), access.refusalOf(token, 'write')];
+    const read = access.refusalOf(token, 'read');
+    const write = access.refusalOf(token, 'write');
     session.rights = { revision: access.revision, holder: access.holderOf(token), read, write };
     return session.rights;
   }
@@ -267,7 +268,8 @@ export class SessionCalls {
   async #job(session: Session, call: DecodedCall, declared: JobRoute): Promise<void> {
     const { id, key: subject = '', body } = call;
     const split = body.includes(LINE_FEED) ? body.indexOf(LINE_FEED) : body.length;
-    const [query, data] = [body.toString('utf8', 0, split), body.subarray(split + 1)];
+    const query = body.toString('utf8', 0, split);
+    const data = body.subarray(split + 1);
     let forget: (() => void) | undefined;
     const onGone: OnGone = (end) => {
       forget = session.hold(id, end);

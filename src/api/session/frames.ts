@@ -43,7 +43,8 @@ export class CallReader {
 
   /** Returns `undefined` if the message doesn't contain another complete call. */
   next(): DecodedCall | undefined {
-    const [message, at] = [this.#message, this.#at];
+    const message = this.#message;
+    const at = this.#at;
     const keyAt = at + CALL.headBytes;
     if (keyAt > message.length) return undefined;
     const bodyAt = keyAt + message.readUInt16LE(at + CALL.keyBytes);

@@ -21,7 +21,8 @@ export function tokenGaps(nodes: readonly TokenFacts[]): TokenGaps | undefined {
     const compared = kind === 'client' ? running.filter(servesOtherMachines) : running;
     const idsWith = (asks: boolean) =>
       compared.filter(({ answer }) => answer?.tokens?.[kind] === asks).map(({ id }) => id);
-    const [guarded, open] = [idsWith(true), idsWith(false)];
+    const guarded = idsWith(true);
+    const open = idsWith(false);
     if (guarded.length === 0 || open.length === 0) return { ids: [], texts: [] };
     const ask = `${listed(guarded)} ${guarded.length === 1 ? 'asks' : 'ask'} for the ${kind} token`;
     const dont = `${listed(open)} ${open.length === 1 ? "doesn't" : "don't"}`;

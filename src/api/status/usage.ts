@@ -39,7 +39,8 @@ export function usageOf({
     .filter(([size]) => size > MIN_SHARE * held.bytes)
     .sort(([a], [b]) => b - a)
     .map(([size, what]) => `${sizeText(size)} for ${what}`);
-  const [{ ownBytes }, { obstacle }] = [cluster.voteBudget, cluster.purger];
+  const { ownBytes } = cluster.voteBudget;
+  const { obstacle } = cluster.purger;
   if (ownBytes > MIN_SHARE * held.bytes) texts.push(`${sizeText(ownBytes)} outside the cap for vote records`);
   if (obstacle !== undefined) texts.push(`deleted keys cannot be freed, because ${obstacle}`);
   return {

@@ -49,7 +49,8 @@ export class ClientRunner {
    * Otherwise the client's own retries apply. A call on the `copy` needs the cluster only for values that didn't fit.
    */
   #runWatched(call: ToolCall, copy?: Followed): Promise<ToolAnswer> {
-    const [notes, reach] = [this.#notes, this.#reach];
+    const notes = this.#notes;
+    const reach = this.#reach;
     const look = async (overdueMs: number): Promise<void> => {
       const usesMirrors = this.followed.mirrors.length > 0 && (copy === undefined || overdueMs > 0);
       const outage = usesMirrors ? await this.#whyUnreachable() : undefined;

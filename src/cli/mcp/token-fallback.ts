@@ -156,7 +156,8 @@ export class TokenFallback {
 
   /** Throws if it is worth trying again. */
   async #deliverAll(signal: AbortSignal): Promise<void> {
-    const [{ node }, { cluster }] = [this.#parts, await this.#connect()];
+    const { node } = this.#parts;
+    const { cluster } = await this.#connect();
     if (!node.contact.hasUnconfirmedWrites) return;
     for (const key of node.contact.storedKeys()) {
       const note = await node.client.getEntry(key, { quorum: false, signal });

@@ -107,7 +107,8 @@ class LineAdder {
   }
 
   async run(source: AsyncIterable<Uint8Array>): Promise<number> {
-    const [io, { json, file = '-' }] = [this.#io, this.#flags];
+    const io = this.#io;
+    const { json, file = '-' } = this.#flags;
     const { signal } = endOnSignal(io);
     const isTyped = file === '-' && io.stdin.isTty;
     const timer = isTyped ? undefined : setInterval(() => this.#progress.show(this.#summary), PROGRESS_MS);
@@ -193,7 +194,8 @@ class LineAdder {
   }
 
   async #print(results: readonly LineResult[]): Promise<void> {
-    const [{ stdout }, { json }] = [this.#io, this.#flags];
+    const { stdout } = this.#io;
+    const { json } = this.#flags;
     if (stdout.isTty && !json) return;
     if (stdout.isTty) this.#progress.clear();
     const idOf = ({ result }: LineResult): string => (result.added ? `${result.id}\n` : '');

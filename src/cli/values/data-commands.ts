@@ -40,7 +40,8 @@ function metadata({ key, size, createdAt, ttl, expiresIn, version }: Entry): Rea
  * unless it was written to a file. With `--meta`, prints the metadata to stderr.
  */
 async function show(io: CliIo, entry: Entry, flags: ShowFlags): Promise<number> {
-  const [about, bytes] = [metadata(entry), entry.bytes()];
+  const about = metadata(entry);
+  const bytes = entry.bytes();
   if (flags.output !== undefined) await writeFile(flags.output, bytes);
   if (flags.meta) {
     const rows = Object.entries(about).map(([name, fact]) => [name, String(fact ?? 'unknown')]);

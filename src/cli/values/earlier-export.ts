@@ -80,7 +80,8 @@ export class EarlierExport {
 
 async function unexpiredIn(path: string): Promise<{ readonly count: number; readonly untilMs: number }> {
   const nowMs = Date.now();
-  let [count, untilMs] = [0, nowMs];
+  let count = 0;
+  let untilMs = nowMs;
   try {
     for await (const { expiresAtMs } of readExport(createReadStream(path), path)) {
       if (expiresAtMs > nowMs) count++;
@@ -125,7 +126,8 @@ export async function* tidyKeptFiles(path: string): AsyncGenerator<string> {
 }
 
 async function keptFilesOf(path: string): Promise<{ file: string; until: string; size: number }[]> {
-  const [directory, base] = [dirname(path), basename(path)];
+  const directory = dirname(path);
+  const base = basename(path);
   const found = [];
   for (const name of await readdir(directory)) {
     const until = name.startsWith(base) && KEPT_SUFFIX.exec(name.slice(base.length))?.[1];

@@ -88,7 +88,8 @@ export async function* readExport(
   name: string,
   onHeader: (header: ExportHeader) => void = () => {},
 ): AsyncGenerator<NumberedValue> {
-  let [line, count] = [1, 0];
+  let line = 1;
+  let count = 0;
   let part: 'header' | 'values' | 'end' = 'header';
   try {
     for await (const text of linesOf(textOf(source))) {

@@ -123,7 +123,8 @@ class Importer {
 
   async #import(batch: readonly NumberedValue[]): Promise<void> {
     const { counts } = this;
-    const [existing, live] = [counts.existing, batch.filter(({ expiresAtMs }) => expiresAtMs > Date.now())];
+    const existing = counts.existing;
+    const live = batch.filter(({ expiresAtMs }) => expiresAtMs > Date.now());
     counts.expired += batch.length - live.length;
     await this.#createAll(this.#readsFirst ? await this.#missingIn(live) : live);
     this.#readsFirst = counts.existing > existing;

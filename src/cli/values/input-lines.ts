@@ -2,7 +2,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { markedEncoding } from '../../runtime/text.js';
 import { usageError } from '../errors.js';
 
-const [NEWLINE, RETURN] = [0x0a, 0x0d];
+const NEWLINE = 0x0a;
+const RETURN = 0x0d;
 const UTF8_MARK_BYTES = 3;
 
 export interface InputLine {
@@ -23,7 +24,8 @@ export async function* inputLines(
   const maxHeld = UTF8_MARK_BYTES + maxBytes + 1;
   const lines: InputLine[] = [];
   let parts: Uint8Array[] = [];
-  let [number, size] = [1, 0];
+  let number = 1;
+  let size = 0;
   const append = (part: Uint8Array): void => {
     if (size > maxHeld) return;
     size += part.length;
@@ -33,7 +35,9 @@ export async function* inputLines(
   const endLine = (): void => {
     const bytes = size > maxHeld ? undefined : contentOf(Buffer.concat(parts), number);
     if (bytes?.length) lines.push({ number, bytes: bytes.length > maxBytes ? undefined : bytes });
-    [parts, number, size] = [[], number + 1, 0];
+    parts = [];
+    number = number + 1;
+    size = 0;
   };
   for await (const chunk of source) {
     let start = 0;

@@ -155,7 +155,8 @@ function listedRowOf(task: ListedTask): readonly string[] {
 /** `queue tasks`: lists the first tasks, and says how to continue. With `--json`, each has its whole data as base64. */
 export async function runTasks(io: CliIo, name: string, flags: TasksFlags): Promise<number> {
   const queue = (await clusterClient(io, flags)).queue(name);
-  const [state, { limit = PAGE }] = [flags.state === 'set-aside' ? ('setAside' as const) : flags.state, flags];
+  const state = flags.state === 'set-aside' ? ('setAside' as const) : flags.state;
+  const { limit = PAGE } = flags;
   const tasks: ListedTask[] = [];
   let { cursor } = flags;
   do {

@@ -21,8 +21,11 @@ export async function forEachList<T>(
   work: (list: readonly T[]) => Promise<void>,
   { minSize = 32, sizeOf = () => 1 }: Pace<T> = {},
 ): Promise<void> {
-  const [list, errors, running] = [[] as T[], [] as unknown[], new Set<Promise<void>>()];
-  let [size, maxSize] = [0, minSize];
+  const list = [] as T[];
+  const errors = [] as unknown[];
+  const running = new Set<Promise<void>>();
+  let size = 0;
+  let maxSize = minSize;
   const start = async (): Promise<void> => {
     if (running.size === LISTS_AT_ONCE) await Promise.race(running);
     if (errors.length > 0) return;

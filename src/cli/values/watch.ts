@@ -102,13 +102,17 @@ class Moves {
     const { id, at, kind } = event;
     if (this.#isMoving && this.#last !== undefined) {
       // The new node's clock may be behind, and live events must never be skipped.
-      [this.#isMoving, this.#seenUntil] = [false, at < this.#last.at ? at : this.#last.at];
+      this.#isMoving = false;
+      this.#seenUntil = at < this.#last.at ? at : this.#last.at;
       return [event, { id, at, kind: 'gap', after: this.#last.id }];
     }
     // A resumed stream greets us before it replays what we have missed.
     if (kind === 'hello' || kind === 'gap') this.#last ??= event;
     else if (at < this.#seenUntil) return [];
-    else [this.#last, this.#seenUntil] = [event, ''];
+    else {
+      this.#last = event;
+      this.#seenUntil = '';
+    }
     return [event];
   }
 }
@@ -155,19 +159,25 @@ export async function runWatch(io: CliIo, { kinds, keys, ...flags }: WatchFlags)
   const chooseNode = async (): Promise<void> => {
     if (clients.length === 1) return;
     const reached = await Promise.race([reach(io, clients, (node) => node.topology()), stopped]);
-    if (reached !== undefined && reached.clients[0] !== clients[0])
-      [clients, lastId] = [reached.clients, moves.begin()];
+    if (reached !== undefined && reached.clients[0] !== clients[0]) {
+      clients = reached.clients;
+      lastId = moves.begin();
+    }
   };
   const printEvents = async (): Promise<string> => {
-    const [[client], liveness, silence] = [clients, livenessOf(clients), new AbortController()];
+    const [client] = clients;
+    const liveness = livenessOf(clients);
+    const silence = new AbortController();
     const query = { signal: AbortSignal.any([signal, silence.signal]), since: lastId, ...(kinds && { kinds }) };
     let stopPings: (() => void) | undefined;
     try {
       for await (const event of client.events(query)) {
         liveness.heard();
         stopPings ??= liveness.watch({ waitsMs: Number.POSITIVE_INFINITY, onSilence: () => silence.abort() });
-        [lastId, hasConnected] = [event.id, true];
-        [failures, reported] = [0, undefined];
+        lastId = event.id;
+        hasConnected = true;
+        failures = 0;
+        reported = undefined;
         await io.stdout.write(moves.shown(event).map(lineOf).join(''));
         if (io.stdout.isClosed) ended.abort();
         if (signal.aborted) break;

@@ -11,7 +11,8 @@ export function keepAliveWhileAwaited(signal: AbortSignal, over: AbortSignal): v
     allowExit();
     if (listeners.size > 0 && !over.aborted) allowExit = keepAlive();
   };
-  const [add, remove] = [signal.addEventListener.bind(signal), signal.removeEventListener.bind(signal)];
+  const add = signal.addEventListener.bind(signal);
+  const remove = signal.removeEventListener.bind(signal);
   signal.addEventListener = (...args: Parameters<typeof add>): void => {
     add(...args);
     listeners.add(args[1]);

@@ -54,7 +54,8 @@ export class ChangeLists {
   ask(request: NodeRequest): Promise<ClientAnswer> {
     const json = canShareWork() ? jsonOf(request) : undefined;
     if (json === undefined) return this.#nodes.ask(request);
-    const [{ signal }, bytes] = [request, sizeOf(json, 0) + 1];
+    const { signal } = request;
+    const bytes = sizeOf(json, 0) + 1;
     let list = this.#open.get(signal);
     if (list === undefined || list.bytes + bytes > MAX_BYTES || list.calls.length === MAX_CHANGES) {
       const calls: Waiting[] = [];
@@ -75,7 +76,9 @@ export class ChangeLists {
   /** Never rejects. */
   async #send(calls: readonly Waiting[], signal: AbortSignal | undefined): Promise<Continuation> {
     const nodes = this.#nodes;
-    const [requestId, age, endMs] = [randomHex(8), nodes.deadlines.stopwatch(), performance.now() + nodes.timeoutMs];
+    const requestId = randomHex(8);
+    const age = nodes.deadlines.stopwatch();
+    const endMs = performance.now() + nodes.timeoutMs;
     const list: ListCall = { hasPuts: calls.some(({ request }) => isPut(request)) };
     // This keeps the list on the given URLs.
     const isCurrent = calls.some(({ request }) => isLocal(request)) ? false : undefined;

@@ -99,7 +99,8 @@ export class Claimant {
   async #acquire(signal: AbortSignal | undefined): Promise<Acquired | undefined> {
     signal?.throwIfAborted();
     const endMs = performance.now() + this.#waitMs;
-    const [{ turns, closers }, { waitedMs = 0 }] = [this.#context, this.#options];
+    const { turns, closers } = this.#context;
+    const { waitedMs = 0 } = this.#options;
     const taking = turns
       .take(this.#key, (isInLine) => this.#attempt(isInLine, signal), { endMs, signal, waitedMs })
       .finally(() => {
@@ -156,7 +157,9 @@ export class Claimant {
   }
 
   async #create(text: string, marks: Partial<ChangeCall>): Promise<Decided | typeof OTHERS_WAIT | undefined> {
-    const [{ values, changes }, key, { ttl: asked, exactTtl = true }] = [this.#context, this.#key, this.#options];
+    const { values, changes } = this.#context;
+    const key = this.#key;
+    const { ttl: asked, exactTtl = true } = this.#options;
     const ttl = askedTtl('ttl', this.#ttl, exactTtl && asked !== undefined);
     const call = { key, body: await values.encode(key, text), ttl, condition: IF_ABSENT, isLock: true, ...marks };
     const answer = await changes.ask(call);
@@ -168,14 +171,16 @@ export class Claimant {
 
   /** The TTL isn't exact, because a rejected renewal would lose the claim. */
   async #renew(text: string, terms: Omit<ChangeCall, 'key'>): Promise<Decided | undefined> {
-    const [{ values, changes }, key] = [this.#context, this.#key];
+    const { values, changes } = this.#context;
+    const key = this.#key;
     const body = await values.encode(key, text);
     return changes.write({ key, body, ttl: this.#ttl, isRenewal: true, isLock: true, ...terms });
   }
 
   /** Unlike `getEntry`, this doesn't fail if it can't decrypt the value, which is then someone else's. */
   async #readHolder(signal?: AbortSignal): Promise<Entry | undefined> {
-    const [{ values }, key] = [this.#context, this.#key];
+    const { values } = this.#context;
+    const key = this.#key;
     const answer = await values.askOne('GET', key, { quorum: true, signal });
     return values.decode(key, answer).catch(() => new ReadEntry(key, answer));
   }
@@ -186,7 +191,8 @@ export class Claimant {
 
   /** Frees a claim that a failed attempt may have taken. */
   #free(): Promise<void> {
-    const [{ changes }, key] = [this.#context, this.#key];
+    const { changes } = this.#context;
+    const key = this.#key;
     return within(CHECK_MS, undefined, async (signal) => {
       // A read wouldn't show a write that only some voters have accepted. Any vote settles that write.
       await changes.delete({ key, condition: NO_VERSION, signal });
@@ -196,7 +202,8 @@ export class Claimant {
   }
 
   #leased(text: string): Leased {
-    const [{ nodes, changes, closers }, key] = [this.#context, this.#key];
+    const { nodes, changes, closers } = this.#context;
+    const key = this.#key;
     return {
       key,
       texts: { subject: `the lock on '${key}'`, gone: 'it was overwritten or deleted' },

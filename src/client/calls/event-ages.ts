@@ -10,7 +10,8 @@ export class EventAges {
 
   /** Notes that the node's clock showed `nodeMs` after `since` started. */
   set(nodeMs: number, since: Stopwatch = stopwatch()): void {
-    [this.#nodeMs, this.#since] = [nodeMs, since];
+    this.#nodeMs = nodeMs;
+    this.#since = since;
   }
 
   /** Returns milliseconds, or 0 for an event that is on time. */

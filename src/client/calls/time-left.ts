@@ -15,7 +15,8 @@ export async function withTimeLeft<T extends Expiring>(
   { key, signal }: { readonly key: string; readonly signal?: AbortSignal | undefined },
   write: () => Promise<T>,
 ): Promise<T> {
-  const [startMs, wallMs] = [performance.now(), Date.now()];
+  const startMs = performance.now();
+  const wallMs = Date.now();
   const result = await write();
   const tookMs = Date.now() - wallMs;
   if (result === undefined || tookMs - (performance.now() - startMs) < STALE_ANSWER_MS) return result;

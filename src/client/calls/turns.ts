@@ -197,7 +197,8 @@ class Waiter<T> {
 
   /** Returns false if the line doesn't work. */
   async #standInLine(place: Place, untilMs: number): Promise<boolean> {
-    const [{ endMs, signal }, startMs] = [this.#patience, performance.now()];
+    const { endMs, signal } = this.#patience;
+    const startMs = performance.now();
     if (startMs < this.#watchesUntilMs) return false;
     const hasTurn = await place.waitForTurn(untilMs, signal).catch(() => undefined);
     signal?.throwIfAborted();

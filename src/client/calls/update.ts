@@ -63,7 +63,8 @@ export class Updates {
     turn: WriteTurn,
     shared: SharedRead | undefined,
   ): Promise<Updated<T> | undefined> {
-    const [{ key, signal }, { endMs }] = [call, turn];
+    const { key, signal } = call;
+    const { endMs } = turn;
     for (let losses = 1; losses === 1 || performance.now() < endMs; losses++) {
       const startMs = performance.now();
       const read = (losses === 1 && shared) || (await this.#read(call, endMs - startMs));

@@ -115,7 +115,8 @@ export class Values {
 
   /** Returns the items for as many of the first keys as fit into one response, and at least one. */
   async #ask(keys: readonly string[], limits: Limits): Promise<readonly Item[]> {
-    const [{ isCurrent, signal, urls }, body] = [limits, JSON.stringify({ keys })];
+    const { isCurrent, signal, urls } = limits;
+    const body = JSON.stringify({ keys });
     if (sizeOf(body, MAX_REQUEST_BYTES) > MAX_REQUEST_BYTES) return this.#ask(keys.slice(0, keys.length / 2), limits);
     try {
       const answer = await this.#nodes.ask({ method: 'POST', path: '/v1/read', body, isCurrent, signal }, urls);

@@ -60,7 +60,8 @@ export class Call {
 
   /** First chooses the client's cluster, and waits out an attempt that was part of another request. */
   async #runLater(request: NodeRequest, terms: CallTerms, endMs: number): Promise<In<'answered'>> {
-    const [nodes, { signal, earlier, isGuarded }] = [this.#nodes, request];
+    const nodes = this.#nodes;
+    const { signal, earlier, isGuarded } = request;
     let route = routeOf(terms.urls);
     if (!nodes.cluster.isChosen) {
       await nodes.cluster.choose(endMs - performance.now(), signal ?? request.lastTry);
@@ -200,7 +201,9 @@ export class Call {
     const { lastTry } = call.request;
     // Until a change is sent, there is no attempt in flight to wait for.
     if (lastTry !== undefined && call.outcome.kind === 'none') attempt.call = { ...call.request, signal: lastTry };
-    const [nodes, link, { signal }] = [this.#nodes, this.#nodes.linkTo(url), attempt.call];
+    const nodes = this.#nodes;
+    const link = this.#nodes.linkTo(url);
+    const { signal } = attempt.call;
     const health = needsHealth || nodes.cluster.needsReport(link) ? await link.check(attempt) : undefined;
     if (health instanceof Error) return health;
     const refusal = await nodes.cluster.refusalOf(link, signal);
@@ -238,7 +241,8 @@ export class Call {
   }
 
   async #recover(state: In<'recovering'>, { effects = [] }: CallStep): Promise<CallStep> {
-    const [nodes, { call, turn }] = [this.#nodes, state];
+    const nodes = this.#nodes;
+    const { call, turn } = state;
     let readyMs = 0;
     for (const effect of effects) {
       if (effect.kind === 'remember-write') this.#rememberWrite(call, effect.deadline);
@@ -275,7 +279,8 @@ export class Call {
   }
 
   #summary({ call: { request, terms }, silent = [], cause }: In<'exhausted'>): Error {
-    const [nodes, errors] = [this.#nodes, this.#errors ?? new Map<string, Error>()];
+    const nodes = this.#nodes;
+    const errors = this.#errors ?? new Map<string, Error>();
     for (const { url } of silent)
       if (!errors.has(url)) errors.set(url, nodes.cluster.knownRefusalOf(nodes.linkTo(url)) ?? unreachable(url, cause));
     return finalError(errors, nodes.servedBy, request.timeoutMs ?? terms.timeoutMs);

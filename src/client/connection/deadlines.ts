@@ -85,7 +85,8 @@ export class Deadlines {
     const untilMs = Math.floor(Math.min(stepMs + this.#windowMs + uploadMs, nowMs + limitMs));
     if (this.#last.fromMs !== fromMs || this.#last.untilMs !== untilMs)
       this.#last = { fromMs, untilMs, text: `${fromMs}-${untilMs}` };
-    const [startMs, endMs] = [localMs + fromMs - nowMs, localMs + untilMs - nowMs];
+    const startMs = localMs + fromMs - nowMs;
+    const endMs = localMs + untilMs - nowMs;
     return { fromMs, untilMs, text: this.#last.text, startMs, sentMs: localMs, endMs };
   }
 
@@ -119,7 +120,8 @@ export class Deadlines {
   #allow(windowMs: number): void {
     const nowMs = performance.now();
     if (windowMs < this.#windowMs && nowMs - this.#neededMs < 2 * this.#windowMs) return;
-    [this.#windowMs, this.#neededMs] = [windowMs, nowMs];
+    this.#windowMs = windowMs;
+    this.#neededMs = nowMs;
   }
 
   #estimate(localMs: number): number {

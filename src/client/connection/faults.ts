@@ -57,7 +57,8 @@ function faultOfRefusal(error: Error): Fault {
 
 /** For an error that a link threw: a request got no response. */
 export function unansweredFailure(url: string, cause: unknown): Failure {
-  const [error, wasSent] = [unreachable(url, cause), mayHaveHappened(cause)];
+  const error = unreachable(url, cause);
+  const wasSent = mayHaveHappened(cause);
   const lost = cause instanceof SessionClosed ? 'closed' : 'broken';
   return { fault: silenceOf(cause) ?? (wasSent ? lost : 'unsent'), error, mayHaveHappened: wasSent };
 }
@@ -108,7 +109,8 @@ export function finalDenial(errors: ReadonlyMap<string, Error>, servedBy: string
 
 /** Picks the error for a call that no node has answered. Prefers a `finalDenial`, and then any response. */
 export function finalError(byUrl: ReadonlyMap<string, Error>, servedBy: string | undefined, timeoutMs: number): Error {
-  const [denial, errors] = [finalDenial(byUrl, servedBy), [...byUrl.values()]];
+  const denial = finalDenial(byUrl, servedBy);
+  const errors = [...byUrl.values()];
   if (denial !== undefined) return denial;
   // An unsuitable node is to blame only if all are. Otherwise the call may work when another node is back.
   const areAllUnsuitable = errors.every(isUnsuitable);

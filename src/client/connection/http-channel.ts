@@ -111,7 +111,8 @@ export class HttpChannel {
   }
 
   #askWatched(attempt: Attempt, signal: AbortSignal, end: (reason: Error) => void): Promise<ClientAnswer | Error> {
-    const [{ call, stays }, liveness] = [attempt, this.#liveness];
+    const { call, stays } = attempt;
+    const liveness = this.#liveness;
     const droppedMs = this.#droppedMsOf(call);
     const onDropped = this.#mayDrop(attempt) ? () => end(new Error('the connection was dropped')) : undefined;
     const endWatch = liveness.watch({ waitsMs: waitMsOf(call), stays, droppedMs, onSilence: end, onDropped });
@@ -166,7 +167,8 @@ export class HttpChannel {
   }
 
   #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
-    const [{ call, requestId }, deadline] = [attempt, attempt.stamp(this.#parts.deadlines)];
+    const { call, requestId } = attempt;
+    const deadline = attempt.stamp(this.#parts.deadlines);
     const plain = pathOf(call, this.#url, this.#parts.canFailOver || attempt.isRepeatedWrite);
     const { headers = {} } = call;
     const path = requestId === undefined ? plain : withQuery(plain, `${REQUEST_ID_PARAMETER}=${requestId}`);
@@ -345,6 +347,7 @@ function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAn
   const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
   const code = status < 400 ? undefined : (response.headers.get(ERROR_HEADER) ?? undefined);
   if (!isFromNode(response) || !isExpected(call, status, code) || isUnknownPath) return refusal(url, response, body);
-  const [isCutOff, isWeak] = [response.headers.has(CUT_OFF_HEADER), response.headers.has(WEAK_HEADER)];
+  const isCutOff = response.headers.has(CUT_OFF_HEADER);
+  const isWeak = response.headers.has(WEAK_HEADER);
   return { status, code, isCutOff, isWeak, facts, bytes: body };
 }

@@ -146,7 +146,8 @@ export class Link {
   }
 
   async #transmit(attempt: Attempt): Promise<Outcome> {
-    const [{ call }, hadSession] = [attempt, this.#sessions.isOpen];
+    const { call } = attempt;
+    const hadSession = this.#sessions.isOpen;
     const asking = this.#sessions.ask(attempt);
     // Don't await before an HTTP request: the next call of a burst must see this request in `http.calls`.
     const answer = asking && (await asking);

@@ -289,9 +289,11 @@ class Monitor {
   }
 
   async #check(): Promise<void> {
-    const [atMs, responses] = [this.#nextCheckMs, this.#responses];
+    const atMs = this.#nextCheckMs;
+    const responses = this.#responses;
     this.#nextCheckMs = [CHECK_MS, SEARCH_MS, RECHECK_MS].find((ms) => ms > atMs) ?? atMs + RECHECK_MS;
-    const [reach, signal] = [reachAt(atMs), this.#checkSignal];
+    const reach = reachAt(atMs);
+    const signal = this.#checkSignal;
     const sinceMs = this.#silentMs;
     if (atMs !== SEARCH_MS) void this.#node.check(reach, signal);
     const move = atMs >= SEARCH_MS && (await this.#node.failover?.findOther(reach, signal));

@@ -124,7 +124,8 @@ export class OwnCluster {
   }
 
   #isInCluster(link: Link): boolean {
-    const [ours, { clusterId, isKnown }] = [this.#ours, link.report];
+    const ours = this.#ours;
+    const { clusterId, isKnown } = link.report;
     if (ours.has(link)) return true;
     if (clusterId === undefined) return ours.size === 0 || isKnown;
     if (ours.size === 0 || this.#ourIds.has(clusterId)) this.#adopt(link);

@@ -86,7 +86,9 @@ export type Step =
   | { readonly step: 'next' }
   | { readonly step: 'fail' };
 
-const [AGAIN, NEXT, FAIL] = [{ step: 'again' }, { step: 'next' }, { step: 'fail' }] as const;
+const AGAIN = { step: 'again' } as const;
+const NEXT = { step: 'next' } as const;
+const FAIL = { step: 'fail' } as const;
 
 /** Whether the call ends with `OutcomeUnknown` if an attempt may have taken effect and none gives a result. */
 export function canBeInDoubt(kind: Kind): boolean {

@@ -9,7 +9,8 @@ import type { SessionAnswer, SessionCall } from './session-frames.js';
 
 /** Converts a call to session format, just before it is sent. Returns `undefined` if the call needs HTTP. */
 export function sessionCallOf(call: NodeRequest, url: string, canFailOver: boolean): SessionCall | undefined {
-  const [{ job, body }, waitMs] = [call, waitMsOf(call)];
+  const { job, body } = call;
+  const waitMs = waitMsOf(call);
   if (job === undefined) return valueCallOf(call, waitMs, canFailOver);
   const query = job.query(url, waitMs);
   const head = { operation: job.operation, key: job.subject, canFailOver, isHeld: waitMs > 0, body: query };

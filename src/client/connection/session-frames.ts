@@ -116,7 +116,8 @@ let decoder: InstanceType<typeof TextDecoder> | undefined;
 
 /** Calls `take` for each answer in a message. Returns false if the message is malformed. */
 export function readAnswers(message: ArrayBuffer, take: (id: number, answer: SessionAnswer) => void): boolean {
-  const [view, bytes] = [new DataView(message), new Uint8Array(message)];
+  const view = new DataView(message);
+  const bytes = new Uint8Array(message);
   decoder ??= new TextDecoder();
   for (let at = 0; at < message.byteLength; ) {
     const tagAt = at + ANSWER.headBytes;

@@ -117,7 +117,8 @@ export class Sessions {
   }
 
   #send(session: Session, attempt: Attempt): Promise<SessionAnswer> | undefined {
-    const [{ call }, { canFailOver, deadlines }] = [attempt, this.#parts];
+    const { call } = attempt;
+    const { canFailOver, deadlines } = this.#parts;
     const sent = sessionCallOf(call, this.#url, canFailOver);
     if (sent === undefined) return undefined;
     if (isOnQueue(call)) session.keepOpen();
@@ -158,7 +159,10 @@ export class Sessions {
     const isList = job?.operation === OPERATIONS.ADD_MANY || job?.operation === OPERATIONS.DONE_MANY;
     if (this.isInProcess || isList) return this.#open(0);
     const nowMs = performance.now();
-    if (nowMs - this.#sinceMs > BUSY_MS) [this.#sinceMs, this.#calls] = [nowMs, 0];
+    if (nowMs - this.#sinceMs > BUSY_MS) {
+      this.#sinceMs = nowMs;
+      this.#calls = 0;
+    }
     return ++this.#calls >= BUSY_CALLS ? this.#open(0) : undefined;
   }
 

@@ -119,7 +119,8 @@ export class Adds {
   }
 
   async #prepare(value: unknown, options: AddOptions): Promise<Prepared> {
-    const [defaults, { delay, signal }] = [this.#defaults, options];
+    const defaults = this.#defaults;
+    const { delay, signal } = options;
     const ttlOf = (name: 'ttl' | 'resultTtl' | 'timeLimit'): AskedTtl =>
       askedTtl(name, optionalLifetime(name, options[name]) ?? defaults[name], wantsExact(options, defaults.exactTtl));
     const asked = {
@@ -152,7 +153,8 @@ export class Adds {
   }
 
   #inTurn<T>(signal: AbortSignal | undefined, send: () => Promise<T>): Promise<T> {
-    const [{ nodes, adds }, queue] = [this.#context, this.#queue];
+    const { nodes, adds } = this.#context;
+    const queue = this.#queue;
     const timedOut = (): Error =>
       outOfTime(`did not add a task to '${queue}': this client's earlier adds did not succeed in time`);
     return adds.run(queue, { signal, timeoutMs: nodes.timeoutMs, timedOut }, send);

@@ -122,7 +122,8 @@ export class Batches implements Lists {
     repeats: Nodes | OrderedRepeats,
   ): Promise<Continuation> {
     const nodes = this.#nodes;
-    const [age, endMs] = [nodes.deadlines.stopwatch(), performance.now() + nodes.timeoutMs];
+    const age = nodes.deadlines.stopwatch();
+    const endMs = performance.now() + nodes.timeoutMs;
     const body = `{"tasks":[${tasks.join()}]}`;
     const list = Object.assign(queueRequest(operation, queue, '', undefined), { body, isOnce: true });
     let answer: ClientAnswer | undefined;
@@ -143,7 +144,8 @@ export class Batches implements Lists {
   }
 
   #afterResults(answer: ClientAnswer, results: readonly Result[], { age, endMs, repeats }: SentList): Continuation {
-    const [{ isCutOff, facts, bytes, waitOut }, timeoutMs] = [answer, Math.max(1, endMs - performance.now())];
+    const { isCutOff, facts, bytes, waitOut } = answer;
+    const timeoutMs = Math.max(1, endMs - performance.now());
     const lastAdded = results.findLastIndex((result) => result?.status === 201);
     return (request, at) => {
       const json = results[at];

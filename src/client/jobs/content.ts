@@ -70,7 +70,8 @@ export async function errorBody(owner: Owner, error: unknown): Promise<RequestBo
 }
 
 async function decode({ cipher, queue, id }: Owner, part: Part, json: InlineValue): Promise<Content> {
-  const [name, stored] = [`${queue}/${id}`, inlineBytes(json) ?? new Uint8Array(0)];
+  const name = `${queue}/${id}`;
+  const stored = inlineBytes(json) ?? new Uint8Array(0);
   const isPlain = cipher === undefined || (part === 'result' && stored.length === 0);
   const plain = isPlain ? stored : await cipher.tryDecrypt(cipherKey(queue, id, part), stored, name);
   return new Content(name, plain, isEncrypted(stored));

@@ -42,7 +42,8 @@ async function statusIn(
 ): Promise<TaskStatus | undefined> {
   const { task } = jsonIn<{ readonly task: StatusJson | null }>(answer, 'task');
   if (task === null) return undefined;
-  const [{ state, attempts }, error] = [task, await errorOf(cipher, queue, task)];
+  const { state, attempts } = task;
+  const error = await errorOf(cipher, queue, task);
   if (state !== 'done') {
     const status = { id, state: state === 'set_aside' ? 'setAside' : state, attempts, error } as const;
     if (task.age === undefined) return status;
@@ -55,7 +56,8 @@ async function statusIn(
 
 /** @param waitMs may be `Infinity` */
 export function waitForEnd(context: QueueContext, question: Question, waitMs: number): Promise<EndedTask | undefined> {
-  const [{ nodes }, { queue, id }] = [context, question];
+  const { nodes } = context;
+  const { queue, id } = question;
   // Always send a wait. Otherwise the node doesn't report a task that has just ended without an outcome.
   const request = queueRequest('TASK', queue, (_, ms) => queryOf({ id, wait: `${Math.max(1, ms)}ms` }), undefined);
   return whileMajority(nodes, { waitMs, signal: question.signal, probe: queueProbe(queue) }, (signal) =>

@@ -83,7 +83,8 @@ export class TaskQueue implements Queue {
   wait(id: string, options: TaskWaitOptions): Promise<EndedTask | undefined>;
   async wait(id: string, options: TaskWaitOptions = {}): Promise<EndedTask | undefined> {
     this.#context.calls.checkCall('wait', options, ['for', 'signal']);
-    const [name, waitMs] = [{ queue: this.name, id: taskId(id) }, waitingMs('for', options.for)];
+    const name = { queue: this.name, id: taskId(id) };
+    const waitMs = waitingMs('for', options.for);
     return this.#context.calls.run(options.signal, (signal) => waitForEnd(this.#context, { ...name, signal }, waitMs));
   }
 

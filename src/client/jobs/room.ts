@@ -30,8 +30,10 @@ export async function repeatUntilRoom(done: () => Promise<ClientAnswer>, signal:
       return { ...answer, doubt: answer.doubt ?? doubt };
     } catch (error) {
       if (error instanceof OutcomeUnknown) doubt = error;
-      if (lacksRoomForResult(error)) [renewedMs, doubt] = [performance.now(), undefined];
-      else if (!isPassing(error) || performance.now() - renewedMs >= LEASE_MS) throw doubt ?? error;
+      if (lacksRoomForResult(error)) {
+        renewedMs = performance.now();
+        doubt = undefined;
+      } else if (!isPassing(error) || performance.now() - renewedMs >= LEASE_MS) throw doubt ?? error;
     }
   }
 }

@@ -210,7 +210,9 @@ export class Take {
 
   /** If the lease has already run out, asking again renews it, or gets another task. */
   async #accept(task: TakenJson, lease: Lease): Promise<Taken | Busy | typeof AGAIN> {
-    const [{ queue, signal }, { fence, lease: seconds }, hasMore] = [this.#terms, task, this.#hasMore];
+    const { queue, signal } = this.#terms;
+    const { fence, lease: seconds } = task;
+    const hasMore = this.#hasMore;
     const content = await contentOf(this.#context.cipher, queue, task);
     signal.throwIfAborted();
     const { max_attempts: maxAttempts, result_ttl: resultTtl, time_limit: timeLimit } = task;

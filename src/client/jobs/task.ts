@@ -61,7 +61,8 @@ export class HeldTask implements Task {
     this.#leaseId = taken.leaseId;
     this.#held = new HeldLease(this.#leased(leaseSeconds), { version: '', ttl: seconds, fence }, lease);
     if (this.timeLimit === undefined) return;
-    const [startMs, limitMs] = [performance.now(), this.timeLimit * 1000 + LIMIT_MARGIN_MS];
+    const startMs = performance.now();
+    const limitMs = this.timeLimit * 1000 + LIMIT_MARGIN_MS;
     this.#cancelLimit = laterOn(
       () => performance.now() - startMs,
       limitMs,
@@ -177,7 +178,8 @@ export class HeldTask implements Task {
     const { calls, grace } = this.#context;
     this.#hasReported = true;
     grace?.restart();
-    const [signal, leaseLeftMs] = [ending.signal ?? grace?.signal, this.#held.leftMs];
+    const signal = ending.signal ?? grace?.signal;
+    const leaseLeftMs = this.#held.leftMs;
     return calls.finish(
       endLease(this.#context, this.#queue, { id: this.id, leaseId: this.#leaseId, ...ending, signal, leaseLeftMs }),
     );

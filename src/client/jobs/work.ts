@@ -71,7 +71,8 @@ export class Work {
     if (signal?.aborted) return;
     const stop = (): void => this.#stop.abort(signal?.reason);
     // `close()` doesn't wait for running tasks, because one of them may be the caller of `close()`.
-    const [forget, unregister] = [onAbort(signal, stop), this.#context.calls.add(stop)];
+    const forget = onAbort(signal, stop);
+    const unregister = this.#context.calls.add(stop);
     await new Promise<void>((resolve) => {
       this.#onEnd = resolve;
       this.#startSlot();

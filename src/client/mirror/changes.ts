@@ -40,7 +40,8 @@ export class CopyChanges {
 
   /** Returns when the signal aborts. */
   async *all(): AsyncGenerator<Change, void, undefined> {
-    const [mirror, signal] = [this.#mirror, this.#signal];
+    const mirror = this.#mirror;
+    const signal = this.#signal;
     try {
       if (mirror.copy.state === 'incomplete') await mirror.follower.ready(signal);
       if (!this.#hasKeys) return yield* mirror.client.watch(this.#prefix, { ...this.#options, signal });
@@ -57,7 +58,8 @@ export class CopyChanges {
 
   /** Returns if the copy no longer has the keys. */
   async *#fromCopy(): AsyncGenerator<Change, void, undefined> {
-    const [{ copy, follower }, signal] = [this.#mirror, this.#signal];
+    const { copy, follower } = this.#mirror;
+    const signal = this.#signal;
     this.#noteExisting();
     copy.listeners.add(this.#note);
     const forget = onAbort(signal, () => {

@@ -47,7 +47,8 @@ export async function* feed(source: Watching, countOf: () => number): AsyncGener
     }
     if (answer.status !== 200) throw sessionRefusal(url, answer);
     const events = eventsOfPoll(answer.body);
-    [since, hadSession] = [String(events.at(-1)?.id ?? since), true];
+    since = String(events.at(-1)?.id ?? since);
+    hadSession = true;
     // An answer with changes may be partial.
     if (events.length <= 1) covers = count;
     yield { events, isCutOff: answer.isCutOff, nextMs: POLL_MS, covers, since };

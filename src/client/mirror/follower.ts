@@ -141,7 +141,8 @@ export class Follower {
   }
 
   async ready(signal: AbortSignal | undefined): Promise<void> {
-    const [waited, { timeoutMs }] = [stopwatch(), this.#nodes];
+    const waited = stopwatch();
+    const { timeoutMs } = this.#nodes;
     const isReady = () => this.#copy.state !== 'incomplete';
     const isLasting = () => !isPassing(this.#failure) || (isUnsuitable(this.#failure) && !this.#nodes.canFailOver);
     const isRefused = () => this.#failure !== undefined && isLasting();
@@ -359,8 +360,10 @@ export class Follower {
   }
 
   async #round(connection: Connection): Promise<void> {
-    const [{ proof, signal }, copy] = [connection, this.#copy];
-    const [changed, own] = [new Map(connection.changed), new Map(proof && this.#own)];
+    const { proof, signal } = connection;
+    const copy = this.#copy;
+    const changed = new Map(connection.changed);
+    const own = new Map(proof && this.#own);
     connection.changed.clear();
     const isNewer = (key: string) => this.#own.get(key)?.isApplied === true && this.#own.get(key) !== own.get(key);
     const refresh = new Refresh(copy, { ...connection, isNewer });
@@ -378,7 +381,9 @@ export class Follower {
     for (const [key, write] of own) if (this.#own.get(key) === write) this.#own.delete(key);
     this.#news.settle(count, isCaughtUp ? count : proof.covers);
     if (copy.state === 'incomplete') copy.state = 'complete';
-    [this.#proof, this.#isBehind, this.#failure] = [proof, connection.mustList, undefined];
+    this.#proof = proof;
+    this.#isBehind = connection.mustList;
+    this.#failure = undefined;
   }
 
   /** Adds what the feed hasn't reported to `changed`, if that is needed now. Returns whether it has added everything. */
@@ -428,7 +433,8 @@ export class Follower {
 
   async #list(connection: Connection, refresh: Refresh): Promise<ReadonlyMap<string, Hint>> {
     const listing = { age: stopwatch(), restMs: 0, hasRemovals: false };
-    [this.#listing, connection.mustList] = [listing, false];
+    this.#listing = listing;
+    connection.mustList = false;
     const differences = await refresh.compare(this.#prefix);
     listing.restMs = Math.min(RELIST_MS, Math.max(REST.minMs, REST.factor * listing.age()));
     return differences;

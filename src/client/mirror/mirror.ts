@@ -219,7 +219,8 @@ export class PrefixMirror extends Reader implements Mirror {
   /** Copies the bytes, because the caller may change them. */
   async #entryOf(held: Found, decrypt: 'decrypt' | 'tryDecrypt'): Promise<Entry | undefined> {
     if (typeof held === 'string' || held.value === undefined) return undefined;
-    const [{ key }, bytes] = [held.info, held.value.bytes.slice()];
+    const { key } = held.info;
+    const bytes = held.value.bytes.slice();
     const facts = { ...infoNow(held), createdMs: held.value.createdMs };
     return new ReadEntry(key, { facts, bytes }, await this.#cipher?.[decrypt](key, bytes));
   }

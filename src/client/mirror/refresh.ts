@@ -103,7 +103,8 @@ export class Refresh {
     let bytes = 0;
     let after: string | undefined;
     do {
-      const [query, age] = [{ prefix, after, signal, isCurrent, urls: [url] }, stopwatch()];
+      const query = { prefix, after, signal, isCurrent, urls: [url] };
+      const age = stopwatch();
       const page = await keyPage(nodes, query, KEYS_A_REQUEST, true);
       for (const item of page.keys) {
         const info = await askInfo(nodes, item, query);
@@ -167,7 +168,8 @@ export class Refresh {
   }
 
   async #readOne({ key, method }: Read, isQuorum: boolean): Promise<void> {
-    const [{ nodes, url, signal }, age] = [this.#source, stopwatch()];
+    const { nodes, url, signal } = this.#source;
+    const age = stopwatch();
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
     const answer = await nodes.ask({ method, path, value: { key, isQuorum }, signal }, [url]);
     const info = headInfo(key, answer);

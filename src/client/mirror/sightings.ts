@@ -56,7 +56,8 @@ function unlessHeld(seen: Sightings, copy: Copy): Sightings | undefined {
 
 /** A page also shows that the other keys in its range are gone. */
 function listed(query: URLSearchParams, answer: ClientAnswer, prefix: string, copy: Copy): Sightings | undefined {
-  const [asked, after] = [query.get('prefix') ?? '', query.get('cursor') ?? ''];
+  const asked = query.get('prefix') ?? '';
+  const after = query.get('cursor') ?? '';
   const page = asked.startsWith(prefix) || prefix.startsWith(asked) ? pageIn(answer) : undefined;
   if (page === undefined) return undefined;
   const { hints, last } = page;

@@ -234,7 +234,8 @@ export class Calls {
 
   /** No write outlives the maximum TTL. With `--write-timeout 0` none is confirmed, so no deletion could be purged. */
   #bounded(change: ConditionalChange): ConditionalChange {
-    const [{ condition }, { ttl, writeTimeoutMs }] = [change, this.#options];
+    const { condition } = change;
+    const { ttl, writeTimeoutMs } = this.#options;
     const maxSeconds = writeTimeoutMs === 0 ? 0 : ttl.maxSeconds;
     const isWithin = (condition.unconfirmedSeconds ?? 0) <= maxSeconds;
     return isWithin ? change : { ...change, condition: { ...condition, unconfirmedSeconds: maxSeconds } };

@@ -170,7 +170,8 @@ export class Lookups {
     const { store } = this.#ports;
     const isDoubtful = (key: string): boolean =>
       confirmed?.has(key) === false || (store.lastVersion(key) !== undefined && store.get(key) === undefined);
-    const [doubtful, absent] = [keys.filter(isDoubtful), new Set<string>()];
+    const doubtful = keys.filter(isDoubtful);
+    const absent = new Set<string>();
     while (doubtful.length > 0) {
       const reads = doubtful.splice(0, READS_AT_A_TIME).map(async (key) => ({ key, outcome: await this.find(key) }));
       for (const { key, outcome } of await Promise.all(reads)) {

@@ -86,14 +86,16 @@ export class Decider {
 
   /** Slows down the votes that need a new register, while the voters are short of memory for them. */
   #pauseBefore(key: string, { untilMs = Number.POSITIVE_INFINITY }: Proposal): number {
-    const [{ clock, registers }, { pauseMs }] = [this.#ports, this.#polls];
+    const { clock, registers } = this.#ports;
+    const { pauseMs } = this.#polls;
     if (pauseMs === 0 || registers.look(key).accepted !== undefined) return 0;
     return Math.min(pauseMs, Math.floor((untilMs - clock.clusterMs()) / 2));
   }
 
   /** @param tookMs the duration of the attempt. If it was refused, its rival needs about as long to finish */
   async #pause(attempt: ProposalState, attempts: number, isRefused: boolean, tookMs: number): Promise<void> {
-    const [{ rng, clock }, { valueBytes, isOpen }] = [this.#ports, attempt];
+    const { rng, clock } = this.#ports;
+    const { valueBytes, isOpen } = attempt;
     // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
     const pauseMs = backoffMs(rng, isRefused && isOpen ? 0 : attempts, PAUSE);
     const maxRivalMs = Math.max(MAX_RIVAL_MS, MAX_RIVAL_ROUND_TRIPS * this.#polls.roundTripMs);

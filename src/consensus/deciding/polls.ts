@@ -340,7 +340,8 @@ export class Polls {
     if (list.voters.length === 1)
       return acceptor.isSaved(step) && acceptor.vouch(step) ? this.ask(acceptOf(step)) : undefined;
     const links = this.#askingOrder(list);
-    const [others, needed] = [links.filter((link) => this.#isAvailable(link)), majorityOf(links.length)];
+    const others = links.filter((link) => this.#isAvailable(link));
+    const needed = majorityOf(links.length);
     if (others.length < needed - 1 || !acceptor.vouch(step)) return undefined;
     const send = (): Promise<OfferOutcome> =>
       new Promise((resolve) => {

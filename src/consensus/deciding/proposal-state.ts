@@ -201,8 +201,10 @@ export class ProposalState {
   }
 
   #offer(change: Change, isFromStore: true | undefined): Promise<ProposalResult | Again> | undefined {
-    const [{ clock }, { newest, present, receipts }] = [this.#ports, change];
-    const [now, least] = [{ ms: clock.clusterMs(), logical: 0 }, this.#leastAfter(newest)];
+    const { clock } = this.#ports;
+    const { newest, present, receipts } = change;
+    const now = { ms: clock.clusterMs(), logical: 0 };
+    const least = this.#leastAfter(newest);
     const ballot = this.#ballotAbove(compareReadings(least, now) > 0 ? least : now);
     const { key, decided, keepsExpiry, fenceMs } = this.#acceptStep(ballot, change);
     const replacesValue = present !== undefined;
@@ -230,7 +232,8 @@ export class ProposalState {
   async run(): Promise<ProposalResult | Again> {
     this.#history = MAX_FORMER;
     const ballot = this.#ballotAbove(this.#above);
-    const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
+    const { list } = this.#polls;
+    const askedMs = this.#ports.clock.nowMs();
     const prepare = this.#prepareStep(ballot);
     this.#promisedFenceMs = prepare.fenceMs ?? 0;
     const promises = this.#heard(await this.#polls.ask(prepare, this.#passesBlocks), list);
@@ -296,7 +299,8 @@ export class ProposalState {
 
   /** Returns the last decision if no voter has its bytes, as after a jump of the clock or a crash of most voters. */
   #lostIn(state: KeyState): Decided | undefined {
-    const [{ clock, registers }, { decided, newest }] = [this.#ports, state];
+    const { clock, registers } = this.#ports;
+    const { decided, newest } = state;
     const mayGiveUp = this.#needsValue && !this.#proposal.isConcluding && !this.isOpen;
     if (!mayGiveUp || !decided || decided !== newest) return undefined;
     return lacksBytes(state, clock.nowMs()) && !registers.withValue(this.#key, decided).bytes ? decided : undefined;

@@ -106,7 +106,8 @@ export class Receipts {
   textAt(ms: number): string {
     if (this.#text === '' && this.#clients === undefined) return '';
     const lines = this.#text.split('\n').filter((line, at) => at > 0 && !this.#clients?.get(clientOf(line))?.isChanged);
-    let [horizonMs, dropped] = [horizonOf(this.#text), 0];
+    let horizonMs = horizonOf(this.#text);
+    let dropped = 0;
     for (const [name, { oldest, rows, isChanged }] of this.#clients ?? []) {
       if (!isChanged) continue;
       const json = jsonOf(oldest, rows);

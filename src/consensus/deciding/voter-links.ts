@@ -178,7 +178,8 @@ export class RemoteLink implements VoterLink {
   /** Takes the next batch from the queue. Skips steps whose poll has already finished, except for `accept`. */
   #next(): readonly Asking[] {
     const polls: Asking[] = [];
-    let [taken, bytes] = [0, 0];
+    let taken = 0;
+    let bytes = 0;
     for (const poll of this.#queue) {
       if (polls.length >= BATCH.steps || bytes >= BATCH.bytes) break;
       taken++;

@@ -128,7 +128,9 @@ export class DecisionCopier {
     question: QuestionOf<'learn'>,
   ): Promise<{ readonly blocks: Blocks; readonly scope: Scope | undefined } | 'unknown' | undefined> {
     const keys = new Map<number, number>();
-    for (let [fromHash, allMs] = [0, Number.NEGATIVE_INFINITY]; ; ) {
+    let fromHash = 0;
+    let allMs = Number.NEGATIVE_INFINITY;
+    for (;;) {
       const answer = await this.#ask(member, { ...question, fromHash });
       if (answer?.blocked === undefined) return answer && 'unknown';
       const { blocked, waitMs = 0 } = answer;

@@ -146,11 +146,9 @@ export class GapFiller {
 
   /** The announcement carries this voter's cover. It is repeated, because it may be lost. */
   #tellVoters(): void {
-    const [{ voterTable }, nowMs, { count, dueMs }] = [
-      this.#parts.peers,
-      this.#parts.clock.monotonicMs(),
-      this.#telling,
-    ];
+    const { voterTable } = this.#parts.peers;
+    const nowMs = this.#parts.clock.monotonicMs();
+    const { count, dueMs } = this.#telling;
     if (nowMs < dueMs) return;
     this.#telling = { count: count + 1, dueMs: nowMs + ceilingMs(count, TELLING) };
     for (const node of voterTable.nodesOf(this.#term.list.voters))
@@ -184,7 +182,8 @@ export class GapFiller {
     previousVoter.dueMs = Number.POSITIVE_INFINITY;
     previousVoter.giveUpMs = copier.attempted(member, await this.#ask(previousVoter, member));
     this.#judge();
-    const [nowMs, { share, mostMs }] = [clock.monotonicMs(), this.#pace];
+    const nowMs = clock.monotonicMs();
+    const { share, mostMs } = this.#pace;
     previousVoter.dueMs = nowMs + Math.min(share * (nowMs - sinceMs), mostMs);
   }
 
@@ -289,14 +288,17 @@ export class GapFiller {
   }
 
   get #hasUnreachableVoter(): boolean {
-    const [{ voters }, table] = [this.#term.list, this.#parts.peers.voterTable];
+    const { voters } = this.#term.list;
+    const table = this.#parts.peers.voterTable;
     return voters.some((voter) => !isUp(table.nodeOf(voter, voters)) && !this.#parts.hasExited(voter));
   }
 
   /** Updates the term's blocks from the answers so far. Returns true if there is no need to wait for more answers. */
   #judgeDecisions(): boolean {
     const { clock, peers } = this.#parts;
-    const [term, previousVoters, nowMs] = [this.#term, this.#previousVoters, clock.monotonicMs()];
+    const term = this.#term;
+    const previousVoters = this.#previousVoters;
+    const nowMs = clock.monotonicMs();
     const needed = overlapOf(previousVoters.length);
     const isSure = ({ isSameProcess, scope, blocks }: PreviousVoter): boolean =>
       isSameProcess && scope !== 'votes' && blocks.allMs <= nowMs;

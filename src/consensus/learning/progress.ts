@@ -248,7 +248,8 @@ export function knownBefore({ terms }: Progress, list: VoterList): Known | undef
   const isSince = (other: VoterList): boolean => compareEras(other.era, list.era) === 0 && other.number >= list.number;
   const isRecent = (term: Term): boolean => follows(term.list, list) || (isSince(term.list) && term.scope !== 'votes');
   const recent = terms.filter(isRecent);
-  const [newest, oldest] = [recent[0], recent.at(-1)];
+  const newest = recent[0];
+  const oldest = recent.at(-1);
   if (newest === undefined || oldest === undefined) return undefined;
   const blocks = newest.scope === 'all' ? oldest.blocks.and(newest.blocks) : oldest.blocks;
   const cover = BEST_FIRST.find((each) => each === oldest.cover || each === newest.cover);

@@ -134,7 +134,8 @@ export class CandidatePicker {
    * restarted voters, which are busy copying.
    */
   rankIn(list: VoterList): number | undefined {
-    const [{ voterTable, latency }, electors] = [this.#parts.peers, electorsOf(list)];
+    const { voterTable, latency } = this.#parts.peers;
+    const electors = electorsOf(list);
     const isLast = (voter: Voter): boolean =>
       !this.#adopter.news.isRunning(voter) || latency.isSlow(voterTable.nodeOf(voter, electors));
     const order = electors.toSorted((a, b) => Number(isLast(a)) - Number(isLast(b)));

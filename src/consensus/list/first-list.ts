@@ -64,7 +64,8 @@ export class FirstList {
 
   /** Time until this node may create the first list, or until it should check again. */
   get #firstWaitMs(): number {
-    const [{ hasFormerVoters }, { leftMs: savedWaitMs, isNew }] = [this.#parts.adopter, this.#parts.adopter.memory];
+    const { hasFormerVoters } = this.#parts.adopter;
+    const { leftMs: savedWaitMs, isNew } = this.#parts.adopter.memory;
     if (savedWaitMs > 0 && !this.#hasWarned) {
       this.#hasWarned = true;
       const seconds = Math.ceil(savedWaitMs / 1000);
@@ -80,7 +81,8 @@ export class FirstList {
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
-    const [{ list, memory }, { members, self }] = [this.#parts.adopter, this.#parts.peers];
+    const { list, memory } = this.#parts.adopter;
+    const { members, self } = this.#parts.peers;
     const isStuck = list === undefined ? this.#waitsToBegin : this.#waitsToGrant;
     if (!isStuck || members.isNonVoting) return false;
     memory.forget();
@@ -92,7 +94,8 @@ export class FirstList {
   }
 
   get #waitsToBegin(): boolean {
-    const [{ memory, hasFormerVoters, isSettled }, { voterTable, members }] = [this.#parts.adopter, this.#parts.peers];
+    const { memory, hasFormerVoters, isSettled } = this.#parts.adopter;
+    const { voterTable, members } = this.#parts.peers;
     const waitsForPast = memory.leftMs > 0 || !hasFormerVoters;
     const waitsForDead = isSettled && !voterTable.isUnlisted && members.dead().length > 0;
     return waitsForPast || waitsForDead;

@@ -78,7 +78,8 @@ export class HandOvers {
    * pass on that the missing voters may have granted locks.
    */
   #doubtAbout(before: VoterList, list: VoterList): Origin | undefined {
-    const [{ voterTable, members }, { memory, news }] = [this.#peers, this.#adopter];
+    const { voterTable, members } = this.#peers;
+    const { memory, news } = this.#adopter;
     const isNewer = list.era.losses === 0 && compareLists(list, before) < 0;
     const votesWithDisk = memory.hasFile && !members.isNonVoting;
     if (!isNewer || !votesWithDisk || !voterTable.haveDirectories(electorsOf(before))) return undefined;

@@ -147,7 +147,8 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Set while this node waits for old claims to expire. */
   get blocked(): Blocked | undefined {
-    const [{ list }, { leftMs }] = [this, this.memory];
+    const { list } = this;
+    const { leftMs } = this.memory;
     if (list === undefined) return leftMs > 0 ? { seconds: Math.ceil(leftMs / 1000) } : undefined;
     return this.rightToVote.blocked;
   }
@@ -259,7 +260,8 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** What this node tells another node about the list. */
   get announcement(): QuestionOf<'voters'> {
-    const [{ list }, { gone }] = [this, this.news];
+    const { list } = this;
+    const { gone } = this.news;
     return { op: 'voters', gone, ...(list && { list }), ...this.#ownState };
   }
 

@@ -209,7 +209,8 @@ export class ListChanger {
   /** @param plan what to propose if this node's turn has come */
   #handle(event: ReviewEvent, plan?: Plan): void {
     const { clock } = this.#parts;
-    const [before, nowMs] = [this.#review, clock.monotonicMs()];
+    const before = this.#review;
+    const nowMs = clock.monotonicMs();
     const { review, effects } = nextReview(before, event, nowMs);
     this.#review = review;
     // A timer can fire a millisecond early, and is then needed again for the same time.

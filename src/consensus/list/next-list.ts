@@ -68,7 +68,8 @@ export function nextElectors(list: Electors, everybody: Roll): Electors | undefi
 /** Leaves out the volunteers, as soon as enough roots are ready to take over. */
 function withoutVolunteers(list: Electors, roll: Roll): Roll {
   const { isEligible } = roll;
-  const [staying, joining] = [roll.staying.filter(isEligible), roll.joining.filter(isEligible)];
+  const staying = roll.staying.filter(isEligible);
+  const joining = roll.joining.filter(isEligible);
   const volunteers = [...electorsOf(list), ...roll.departed].filter((voter) => !isEligible(voter));
   const writtenOff = [...roll.writtenOff, ...volunteers];
   if (staying.length + joining.length < majorityOf(MIN_TOLERANT_VOTERS)) return { ...roll, writtenOff };
@@ -88,7 +89,8 @@ function withoutOverdue(roll: Roll): Roll {
  * restarting.
  */
 function mustWait(node: Voter, chosen: readonly Voter[], list: Electors, { steady, zoneOf }: Roll): boolean {
-  const [electors, most] = [electorsOf(list), majorityOf(MAX_VOTERS)];
+  const electors = electorsOf(list);
+  const most = majorityOf(MAX_VOTERS);
   const isSpread =
     electors.length === MAX_VOTERS && electors.every((each) => votersInZoneOf(each, electors, zoneOf) < most);
   return isSpread && votersInZoneOf(node, chosen, zoneOf) + 1 >= most && !isIn(steady, node);
@@ -124,7 +126,8 @@ export function improving(voters: readonly Voter[], candidates: readonly Voter[]
 
 /** Picks up to `MAX_VOTERS` candidates, each from the zone with the fewest votes so far. Ties keep their order. */
 export function spread(chosen: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
-  const [all, left] = [[...chosen], [...candidates]];
+  const all = [...chosen];
+  const left = [...candidates];
   while (left.length > 0 && all.length < chosen.length + MAX_VOTERS) {
     const counts = left.map((candidate) => votersInZoneOf(candidate, all, zoneOf));
     all.push(...left.splice(counts.indexOf(Math.min(...counts)), 1));
@@ -140,7 +143,8 @@ function votersInZoneOf(node: Voter, voters: readonly Voter[], zoneOf: ZoneOf): 
 
 /** Whether every group of nodes that can elect a list before the change can still do so afterwards. */
 export function keepsMajorities(before: Electors, next: Electors): boolean {
-  const [old, electors] = [electorsOf(before), electorsOf(next)];
+  const old = electorsOf(before);
+  const electors = electorsOf(next);
   return majorityOf(old.length) - without(old, electors).length >= majorityOf(electors.length);
 }
 

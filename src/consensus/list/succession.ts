@@ -232,7 +232,8 @@ export class Succession {
 
   /** Whether these votes are enough to start an era with the list `first`. */
   #mayStart(before: VoterList, first: VoterList, votes: Votes, writtenOff: readonly Voter[]): boolean {
-    const [{ data, locks }, { unproven }] = [votes.allowForEra(writtenOff), first];
+    const { data, locks } = votes.allowForEra(writtenOff);
+    const { unproven } = first;
     const isMarked = !!unproven && compareLists(unproven, before) === 0 && (unproven.hasReplaced || !votes.hasReplaced);
     return data && (locks || isMarked || !this.#needsProof(before, votes));
   }

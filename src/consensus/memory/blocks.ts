@@ -45,7 +45,8 @@ export class Blocks {
     const pick = (times: number[]): number => times.sort((a, b) => a - b)[count - 1] ?? NEVER_MS;
     const allMs = pick(sources.map((source) => source.allMs));
     const cursors = sources.map((source) => ({ source, at: 0 }));
-    const [hashes, untilMs]: [number[], number[]] = [[], []];
+    const hashes: number[] = [];
+    const untilMs: number[] = [];
     for (;;) {
       let hash = Number.POSITIVE_INFINITY;
       for (const { source, at } of cursors) hash = Math.min(hash, source.#hashes[at] ?? hash);

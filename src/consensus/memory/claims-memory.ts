@@ -253,7 +253,8 @@ export class ClaimsMemory {
   async #writeTo(file: ClaimsFile): Promise<void> {
     const startMs = this.#clock.monotonicMs();
     const isRecordDue = this.#isRecordDue || this.disk.isFailing;
-    const [known, changes] = [this.#known, this.#changes];
+    const known = this.#known;
+    const changes = this.#changes;
     const draft = this.#times.begin(unknownOf(known));
     let fault = await this.#times.writeKeys(file);
     const { times, saved } = draft();

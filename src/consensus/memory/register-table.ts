@@ -223,7 +223,9 @@ export class RegisterTable {
   page(from = 0): RegisterPage {
     const records: RegisterRecord[] = [];
     const lossMs = this.recentLossMs;
-    let [next, bytes, looks] = [from, 0, 0];
+    let next = from;
+    let bytes = 0;
+    let looks = 0;
     for (const register of this.#changes.values(from + 1)) {
       if (looks++ === PAGE.records || bytes >= PAGE.bytes)
         return { records, next, isLast: false, floor: this.floor, lossMs };

@@ -82,7 +82,8 @@ export class SavedKeys {
 
   /** Returns what to write next. Call `finish` once that write has ended. */
   begin(nowMs: number): JournalWrite {
-    [this.#writing, this.#pending] = [this.#pending, new Map()];
+    this.#writing = this.#pending;
+    this.#pending = new Map();
     this.#hasNewKeys = false;
     const current = this.#saved.size + this.#inheritedKeys;
     const isWhole = this.#entries === undefined || this.#entries - current > Math.max(MIN_OUTDATED, current);

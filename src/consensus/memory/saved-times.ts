@@ -110,11 +110,13 @@ export class SavedTimes {
     const nowMs = this.#clock.monotonicMs();
     const { wallMs, clusterMs } = this.#lead;
     const setMs = Math.max(0, this.#clock.wallMs() - nowMs - wallMs, this.#clock.clusterMs() - nowMs - clusterMs);
-    let [hasValues, isCovered] = [false, true];
+    let hasValues = false;
+    let isCovered = true;
     for (const { key, decided } of rows) {
       const leftMs = holdLeftMs(decided, this.#clock.nowMs());
       if (leftMs <= 0) continue;
-      const [untilMs, isLong] = [nowMs + leftMs, leftMs > SHORT_MS];
+      const untilMs = nowMs + leftMs;
+      const isLong = leftMs > SHORT_MS;
       const checks = [
         this.#end.covers(untilMs, setMs),
         this.#all.covers(isLong ? nowMs : untilMs, setMs),
@@ -158,8 +160,11 @@ export class SavedTimes {
    * A crash may leave the old record with the new journal. So keys are added before the record, and dropped after it.
    */
   begin(unknown: readonly Blocks[]): () => Draft {
-    const [clock, end, all] = [this.#clock, this.#end, this.#all];
-    const [ownEndMs, ownAllMs] = [end.nextMs, all.nextMs];
+    const clock = this.#clock;
+    const end = this.#end;
+    const all = this.#all;
+    const ownEndMs = end.nextMs;
+    const ownAllMs = all.nextMs;
     const allMs = Math.max(ownAllMs, ...unknown.map((blocks) => blocks.allMs));
     const lastMs = Math.max(allMs, ownEndMs, ...unknown.map((blocks) => blocks.endMs));
     this.keys.inherit([...this.keys.inherited, ...unknown], clock.monotonicMs());
@@ -171,7 +176,9 @@ export class SavedTimes {
       return {
         times: { leftMs, clusterMs: clock.clusterMs() + leftMs, journal },
         saved: () => {
-          [end.savedMs, all.savedMs, this.#lead] = [ownEndMs, ownAllMs, lead];
+          end.savedMs = ownEndMs;
+          all.savedMs = ownAllMs;
+          this.#lead = lead;
           this.keys.inherit(unknown, nowMs);
         },
       };

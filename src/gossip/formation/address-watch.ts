@@ -198,14 +198,17 @@ export class AddressWatch {
 
   #readInterfaces(): void {
     const { addresses, reachability } = this.#parts;
-    const [before, now] = [this.#interfaces, addresses?.read() ?? []];
+    const before = this.#interfaces;
+    const now = addresses?.read() ?? [];
     if (before.join() === now.join()) return;
     const nowMs = this.#ports.clock.monotonicMs();
     const { host } = this.#peers.self.address;
     this.#interfaces = now;
-    [this.#checks, this.#nextCheckMs] = [0, nowMs];
+    this.#checks = 0;
+    this.#nextCheckMs = nowMs;
     this.#comeback.interfacesChanged(nowMs);
-    const [hadHost, hasHost] = [before.includes(host), now.includes(host)];
+    const hadHost = before.includes(host);
+    const hasHost = now.includes(host);
     const isBehindNat = !hadHost && !this.#isLost && reachability.wasReached;
     this.#mayGuess = !hasHost && !isBehindNat;
     if (hasHost || !hadHost) return;

@@ -232,7 +232,8 @@ export class Formation {
    * name one of that cluster's members.
    */
   mayResume(voters: readonly { readonly id: string }[]): boolean {
-    const [{ id: own, enclave, cluster }, record] = [this.#peers.self, this.#record];
+    const { id: own, enclave, cluster } = this.#peers.self;
+    const record = this.#record;
     if (record?.enclave !== enclave || record.name !== cluster) return false;
     return (
       record.role !== 'attached' || record.members.some(({ id }) => id !== own && voters.some((each) => each.id === id))

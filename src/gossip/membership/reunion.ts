@@ -140,7 +140,8 @@ export class Reunion {
    */
   #hasRejoinedSince(id: string, { leftMs }: Tombstone): boolean {
     const { members } = this.#peers;
-    const [member, tombstone] = [members.get(id), members.tombstones.get(id)];
+    const member = members.get(id);
+    const tombstone = members.tombstones.get(id);
     if (member === undefined || tombstone === undefined || tombstone.isAutomatic) return false;
     return this.#clock.monotonicMs() - member.memberSinceMs < REMOVAL_MEMORY_MS - leftMs;
   }

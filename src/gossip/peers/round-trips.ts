@@ -27,7 +27,10 @@ export class Estimate {
   add(tookMs: number, nowMs: number, includesWork = false): void {
     // The cap also bounds the timeout of a vote, which `LATE_VOTE_MS` relies on.
     const ms = Math.min(tookMs, VOTE_TIMEOUT_MS);
-    if (ms < this.meanMs && nowMs - this.#sampledMs >= IDLE_MS) [this.meanMs, this.variationMs] = [ms, ms / 4];
+    if (ms < this.meanMs && nowMs - this.#sampledMs >= IDLE_MS) {
+      this.meanMs = ms;
+      this.variationMs = ms / 4;
+    }
     this.variationMs += (Math.abs(ms - this.meanMs) - this.variationMs) / 4;
     this.meanMs += (ms - this.meanMs) / 4;
     this.#sampledMs = nowMs;
@@ -55,7 +58,8 @@ export class RoundTrips {
 
   /** Records the answer to a request that was sent at the monotonic time `sentMs`. */
   record(member: Member, sentMs: number, includesWork = false): void {
-    const [estimate, nowMs] = [this.#estimates.get(member) ?? new Estimate(), this.#clock.monotonicMs()];
+    const estimate = this.#estimates.get(member) ?? new Estimate();
+    const nowMs = this.#clock.monotonicMs();
     estimate.add(nowMs - sentMs, nowMs, includesWork);
     this.#estimates.set(member, estimate);
   }

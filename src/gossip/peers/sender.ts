@@ -183,7 +183,8 @@ export class Sender {
 
   /** This attempt may last until the deadline. That is too late to tell clients of a partition, so silence counts earlier. */
   async #sendSecond(member: Member, message: Message, timeoutMs: number, silentMs: number): Promise<SendOutcome> {
-    const [{ clock }, { silent }] = [this.#ports, this.#parts];
+    const { clock } = this.#ports;
+    const { silent } = this.#parts;
     const sentMs = clock.monotonicMs();
     const silence = clock.setTimer(silentMs, () => silent.record(member, { kind: 'timeout' }, sentMs, silentMs));
     const outcome = await this.once(member, message, timeoutMs);

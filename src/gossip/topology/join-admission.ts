@@ -100,7 +100,8 @@ export class JoinAdmission {
     const { self, members } = this.#peers;
     if (request.nodeId === self.id) return this.#receive(request);
     if (request.check?.length === 0) return this.#checkId(infoOf(request));
-    const [asker, known] = [infoOf(request), members.get(request.nodeId)];
+    const asker = infoOf(request);
+    const known = members.get(request.nodeId);
     // A node checks its address after a long pause, just as the others are about to evict it. A check has no pass, so
     // on an open network anybody could have sent it.
     if (known?.state === 'suspect' && isSameProcess(asker, known) && !members.roots.isOpen) members.heard(known.id);

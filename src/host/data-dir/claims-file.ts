@@ -92,11 +92,14 @@ function readJournalTimes(value: unknown): ClaimsRecord['journal'] {
 
 function readPromised(value: unknown): Promised | undefined {
   if (!isJsonObject(value)) return undefined;
-  const [era, number, ballot] = [readEra(value['era']), value['number'], readVersion(value['ballot'])];
+  const era = readEra(value['era']);
+  const number = value['number'];
+  const ballot = readVersion(value['ballot']);
   if (era === undefined || ballot === undefined || !isCount(number, Number.MAX_SAFE_INTEGER)) return undefined;
   const after = { era, number };
   if (value['next'] === undefined) return { after, ballot };
-  const [accepted, next] = [readVersion(value['accepted']), readVoterList(value['next'])];
+  const accepted = readVersion(value['accepted']);
+  const next = readVoterList(value['next']);
   const overruled = readVoterList(value['overruled']);
   if (overruled === undefined && value['overruled'] !== undefined) return undefined;
   return accepted && next && { after, ballot, accepted: { ballot: accepted, next }, ...(overruled && { overruled }) };

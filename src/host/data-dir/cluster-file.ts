@@ -56,7 +56,9 @@ export function readClusterFile(text: string): ClusterRecord | string {
 function readMember(entry: unknown): RosterEntry | undefined {
   if (!isJsonObject(entry) || typeof entry['address'] !== 'string') return undefined;
   const fields = new FieldReader(entry);
-  const [id, enclave, address] = [fields.id('id'), fields.id('enclave'), parseHostPort(entry['address'])];
+  const id = fields.id('id');
+  const enclave = fields.id('enclave');
+  const address = parseHostPort(entry['address']);
   const proxy = address && fields.flag('https') && { url: `https://${formatHostPort(address)}` };
   if (address === undefined || fields.wrongField !== undefined) return undefined;
   return { id, address: { ...address, ...proxy }, enclave };

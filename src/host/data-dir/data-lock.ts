@@ -95,7 +95,8 @@ async function tryLock(shortPath: string, directory: string): Promise<DataLock |
   const name = `~${randomInt(36 ** 3)
     .toString(36)
     .padStart(3, '0')}`;
-  const [own, path] = [join(shortPath, name), join(shortPath, LOCK)];
+  const own = join(shortPath, name);
+  const path = join(shortPath, LOCK);
   const server = await listen(own);
   if (typeof server === 'string') return server === 'EADDRINUSE' ? undefined : { kind: 'impossible', reason: server };
   try {

@@ -156,7 +156,8 @@ export function createOmega(
     },
     isOnlyInMemory: () => refresher.isOnlyInMemory,
     status: () => {
-      const [list, failure] = [holder.newest, poller.lastFailure];
+      const list = holder.newest;
+      const failure = poller.lastFailure;
       return {
         state: holder.state(),
         root: root.isRoot(),

@@ -40,12 +40,15 @@ export class Batches {
     this.#next.set(key, next);
     // Lets the other increments from the same message join the first batch.
     await undefined;
-    for (let [lastMs, usualMs] = [0, 0]; next.length > 0; ) {
+    let lastMs = 0;
+    let usualMs = 0;
+    while (next.length > 0) {
       const startMs = this.#clock.monotonicMs();
       await this.#decide(key, this.#inTime(next.splice(0), usualMs));
       const tookMs = this.#clock.monotonicMs() - startMs;
       // One slow batch says little about the next.
-      [lastMs, usualMs] = [tookMs, Math.min(lastMs, tookMs)];
+      usualMs = Math.min(lastMs, tookMs);
+      lastMs = tookMs;
     }
     this.#next.delete(key);
   }
@@ -64,7 +67,8 @@ export class Batches {
   async #decide(key: string, waiting: readonly Waiting[]): Promise<void> {
     let batch = waiting;
     while (batch.length > 0) {
-      const [call, startMs] = [merged(key, batch), this.#clock.monotonicMs()];
+      const call = merged(key, batch);
+      const startMs = this.#clock.monotonicMs();
       const outcome = await this.#run(call);
       const isLate = outcome.kind === 'late' || (outcome.kind === 'declined' && this.#clock.isPast(call.untilMs));
       if (!isLate || call.untilMs === undefined) return this.#answer(batch, outcome);

@@ -119,7 +119,8 @@ export class Counters {
 
   /** A node that wins every race sees only its own writes, so the loser must tell it that the counter is shared. */
   #tellWinner(key: string): void {
-    const [{ members, replicaClient }, version] = [this.#parts.cluster, this.#parts.store.lastVersion(key)];
+    const { members, replicaClient } = this.#parts.cluster;
+    const version = this.#parts.store.lastVersion(key);
     const winner = this.#isOthers(version) ? members.get(version.origin) : undefined;
     if (winner && isAvailable(winner))
       void replicaClient.ask(winner, { op: 'job', call: { kind: SHARED_COUNTER, key } }, VOTE_TIMEOUT_MS);

@@ -81,7 +81,8 @@ export class CoordinatorLink {
   ask(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
     const { clock, timeoutMs } = this.#parts;
     return new Promise((resolve) => {
-      const [serial, deadlineMs] = [++this.#parts.serials, clock.monotonicMs() + timeoutMs + VOTE_TIMEOUT_MS];
+      const serial = ++this.#parts.serials;
+      const deadlineMs = clock.monotonicMs() + timeoutMs + VOTE_TIMEOUT_MS;
       const open = { call, serial, deadlineMs, resolve, onSilence, failures: 0, isSent: false };
       this.#open.add(open);
       this.#queue(open);
@@ -93,12 +94,14 @@ export class CoordinatorLink {
   }
 
   #flush(): void {
-    let [batch, bytes]: [OpenCall[], number] = [[], 0];
+    let batch: OpenCall[] = [];
+    let bytes: number = 0;
     for (const open of this.#unsent.splice(0)) {
       const size = sizeOfCall(open.call);
       if (batch.length > 0 && bytes + size > BATCH_BYTES) {
         void this.#request(batch);
-        [batch, bytes] = [[], 0];
+        batch = [];
+        bytes = 0;
       }
       batch.push(open);
       bytes += size;
@@ -127,7 +130,9 @@ export class CoordinatorLink {
   }
 
   async #request(batch: readonly OpenCall[]): Promise<void> {
-    const [{ client }, [first], [oldest]] = [this.#parts, batch, this.#open];
+    const { client } = this.#parts;
+    const [first] = batch;
+    const [oldest] = this.#open;
     if (first === undefined || oldest === undefined) return;
     const rows = batch.map(({ serial, call, isSent }) => ({ serial, call: isSent ? undefined : call }));
     const ticket = { to: this.instance, serial: first.serial, oldest: oldest.serial };

@@ -68,7 +68,8 @@ export class Forwarding {
   constructor(parts: JobParts, coordinator: Coordinator, timeoutMs: number) {
     this.#parts = parts;
     this.#coordinator = coordinator;
-    const [{ clock, self }, { replicaClient: client, latency }] = [parts, parts.cluster];
+    const { clock, self } = parts;
+    const { replicaClient: client, latency } = parts.cluster;
     this.#ids = new IncrementIds(self.instance);
     this.#linkParts = { clock, client, latency, timeoutMs, probe: probeOf(self.instance), serials: 0 };
   }
@@ -118,7 +119,8 @@ export class Forwarding {
     windowMs: number,
     ask: (call: JobCall) => Promise<JobOutcome>,
   ): Promise<JobOutcome> {
-    const [{ call }, { clock }] = [journey, this.#parts];
+    const { call } = journey;
+    const { clock } = this.#parts;
     if (!isTimed(call)) return ask(call);
     const startMs = clock.monotonicMs();
     const ownMs = clock.clusterMs() + Math.ceil(Math.max(windowMs, journey.windowMs));

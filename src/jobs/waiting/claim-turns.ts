@@ -54,7 +54,8 @@ export class ClaimTurns implements StoreObserver {
 
   /** The result is true if the caller has its turn. The wait replaces an earlier one with the same request id. */
   begin(key: string, requestId: string, waitedMs: number): Waiting<boolean> {
-    const [{ clock, store }, id] = [this.#parts, `${requestId} ${key}`];
+    const { clock, store } = this.#parts;
+    const id = `${requestId} ${key}`;
     this.leave(key, requestId);
     const { promise: result, resolve } = resolvable<boolean>();
     let turn: Turn | undefined;

@@ -178,7 +178,8 @@ class Line {
   /** Calls the waiters whose turn has come. Returns the time until it must look again. */
   #serve(count: number): number {
     const { clock, instance, leastPatienceMs } = this.#parts;
-    const [nowMs, others] = [clock.monotonicMs(), [...this.#others.values()]];
+    const nowMs = clock.monotonicMs();
+    const others = [...this.#others.values()];
     for (const queued of this.#queue.keys()) {
       if (this.#called.size >= count) break;
       if (this.#called.has(queued)) continue;
@@ -204,7 +205,8 @@ class Line {
     const sinceMs = this.#queue.minKey()?.waiter.sinceMs;
     const nowMs = clock.monotonicMs();
     if (nowMs >= this.#publishDueMs(sinceMs)) {
-      [this.#place, this.#publishedMs] = [sinceMs, nowMs];
+      this.#place = sinceMs;
+      this.#publishedMs = nowMs;
       places.publish({ line: this.#name, by, sinceMs });
     }
     return this.#publishDueMs(sinceMs) - nowMs;

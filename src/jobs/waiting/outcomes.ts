@@ -121,7 +121,8 @@ export class Outcomes implements StoreObserver {
       if (outcome.kind !== 'task' || ENDS.has(outcome.state) || !waiter.mayWait) return outcome;
       if (waiter.seen === undefined && !mayWait()) return outcome;
       const { leftMs = 0, leaseMs = leftMs } = outcome;
-      [waiter.seen, waiter.endMs] = [outcome, askedMs + leftMs - 1];
+      waiter.seen = outcome;
+      waiter.endMs = askedMs + leftMs - 1;
       await within(
         this.#clock,
         changed,

@@ -93,7 +93,8 @@ export class Places implements StoreObserver {
   }
 
   #entryOf(key: string, text: string, version: Version): Entry {
-    const [createdMs, ttlSeconds] = [this.#parts.clock.nowMs(), text === '' ? 1 : PLACE_TTL_S];
+    const createdMs = this.#parts.clock.nowMs();
+    const ttlSeconds = text === '' ? 1 : PLACE_TTL_S;
     return {
       key,
       bytes: Buffer.from(text),
@@ -127,7 +128,8 @@ export class Places implements StoreObserver {
     const [, since, line] = VALUE.exec(textOf(bytes) ?? '') ?? [];
     this.removed(key, line === undefined ? 'expired' : 'deleted');
     if (line === undefined || by === this.#parts.self.instance) return;
-    const [place, { origin }] = [{ line, by, sinceMs: Number(since), version }, version];
+    const place = { line, by, sinceMs: Number(since), version };
+    const { origin } = version;
     this.#origins.set(origin, (this.#origins.get(origin) ?? 0) + 1);
     this.#known.set(key, place);
     this.onPlace?.(place, origin);
@@ -135,7 +137,8 @@ export class Places implements StoreObserver {
 
   /** @param why `deleted` if the place was only replaced, or if a cache has evicted its copy */
   removed(key: string, why: 'expired' | 'deleted'): void {
-    const [ownLine, place] = [this.#own.get(key), this.#known.get(key)];
+    const ownLine = this.#own.get(key);
+    const place = this.#known.get(key);
     if (ownLine !== undefined && why === 'expired') this.#lose(key, ownLine);
     if (place === undefined) return;
     this.#known.delete(key);

@@ -71,7 +71,8 @@ export class Takes {
   begin(call: CallOf<'take'>, mayWait: () => boolean = () => true): Waiting<Taken> {
     const lease = leaseOf(call);
     this.#byLease.get(lease)?.stopWaiting();
-    const [worker, startMs]: [Worker, number] = [{ mayWait: true, wake: undefined }, this.#clock.monotonicMs()];
+    const worker: Worker = { mayWait: true, wake: undefined };
+    const startMs: number = this.#clock.monotonicMs();
     const run = async (): Promise<Taken> => {
       const outcome = await this.#send(call);
       this.#turns.get(lease)?.(outcome);
@@ -111,7 +112,8 @@ export class Takes {
         worker.wake = wake;
       });
       if (!worker.mayWait) break;
-      const [{ changes }, waitedMs] = [watched, Math.floor(this.#clock.monotonicMs() - startMs)];
+      const { changes } = watched;
+      const waitedMs = Math.floor(this.#clock.monotonicMs() - startMs);
       const outcome = this.#clock.isPast(call.untilMs) ? LATE : await this.#send(call);
       if (outcome.kind === 'late') {
         void this.#keepTurn(call, watched).then(leave);
@@ -125,7 +127,8 @@ export class Takes {
   }
 
   async #keepTurn(call: CallOf<'take'>, watched: Watched): Promise<void> {
-    const [lease, { changes }] = [leaseOf(call), watched];
+    const lease = leaseOf(call);
+    const { changes } = watched;
     const repeated = new Promise<JobOutcome>((resolve) => this.#turns.set(lease, resolve));
     const outcome = await within(this.#clock, repeated, TURN_MS);
     this.#turns.delete(lease);

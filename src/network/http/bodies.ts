@@ -210,7 +210,8 @@ export class BodyBudget {
 
   #resize(body: IncomingBody, bytes: number, isLarge: boolean): boolean {
     const largeBytes = isLarge ? bytes : 0;
-    const [added, addedLarge] = [bytes - body.bytes, largeBytes - body.largeBytes];
+    const added = bytes - body.bytes;
+    const addedLarge = largeBytes - body.largeBytes;
     if (!hasCapacity(this.#total, added, addedLarge, this.#max) || !this.#hasRoomAt(body.address, added, addedLarge))
       return false;
     const ofAddress = this.#byAddress.get(body.address) ?? { ...NO_USAGE };

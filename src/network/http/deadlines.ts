@@ -44,7 +44,8 @@ export function clusterIdOf({ cluster }: Pick<Origin, 'cluster'>): string {
 
 /** Returns what a client must know to repeat a call: the cluster's time and id, the enclave, and that ids work. */
 export function timeHeaders(core: Origin): readonly string[] {
-  const [headers, id] = [[CLUSTER_TIME_HEADER, String(core.clock.clusterMs())], clusterIdOf(core)];
+  const headers = [CLUSTER_TIME_HEADER, String(core.clock.clusterMs())];
+  const id = clusterIdOf(core);
   if (id !== '') headers.push(CLUSTER_ID_HEADER, id);
   headers.push(ENCLAVE_HEADER, encodeURIComponent(core.self.enclave));
   return headers;

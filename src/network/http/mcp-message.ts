@@ -34,7 +34,8 @@ export function parseMessage(bytes: Uint8Array): { readonly json: unknown } | 't
 
 /** Node.js 20 gives a reviver no source text, so this parses the message again with the numbers as marked strings. */
 function keepDigits(json: unknown, bytes: Uint8Array, numbers: readonly (readonly number[])[]): void {
-  const [mark, cuts] = [randomUUID(), [0, ...numbers.flat()]];
+  const mark = randomUUID();
+  const cuts = [0, ...numbers.flat()];
   const parts = cuts.map((cut, at) => UTF8.decode(bytes.subarray(cut, cuts[at + 1])));
   const marked = argumentsIn(JSON.parse(parts.map((part, at) => (at % 2 ? `"${mark}${part}"` : part)).join('')));
   const markedNumber = new RegExp(`"${mark}([^"]+)"`, 'g');

@@ -14,7 +14,8 @@ export interface TunnelOptions {
 export function proxied(agent: Agent, env: Environment): Agent {
   const connect = (agent as unknown as { createConnection(options: object): Duplex }).createConnection.bind(agent);
   const open = async (options: TunnelOptions): Promise<Duplex> => {
-    const [to, isTls] = [targetOf(options.url), options.url.protocol === 'https:'];
+    const to = targetOf(options.url);
+    const isTls = options.url.protocol === 'https:';
     const setting = proxyFor(env, to, isTls);
     if (setting === undefined) return connect(options);
     const socket = await openTunnel(setting, to, options.opening);

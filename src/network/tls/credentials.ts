@@ -79,7 +79,8 @@ export async function readTrust(config: TlsConfig, files: Pick<Files, 'read'>): 
  * @throws RepramError `BAD_CONFIG`, which names the unusable file but never quotes its content
  */
 export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: number): Promise<Credentials> {
-  const [certPlace, keyPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsKeyFile')];
+  const certPlace = placeOf(config, 'tlsCertFile');
+  const keyPlace = placeOf(config, 'tlsKeyFile');
   const certificates = heldBy(config, 'tlsCertFile', certificatesIn, files.cert);
   const [certificate, ...others] = certificates;
   const key = heldBy(config, 'tlsKeyFile', privateKeyIn, files.key);
@@ -93,7 +94,8 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
       !isBelow,
     );
   }
-  const [beginsMs, endsMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
+  const beginsMs = Date.parse(certificate.validFrom);
+  const endsMs = Date.parse(certificate.validTo);
   if (nowMs >= endsMs) throw cannotStart(`${certPlace}: the certificate expired at ${isoTime(endsMs)}`, true);
   if (nowMs < beginsMs) {
     const advice = `check the clock, which says ${isoTime(nowMs)}`;
@@ -125,7 +127,8 @@ async function checkChain(config: TlsConfig, pems: Pems): Promise<void> {
   if (pems.ca === undefined) return;
   const fault = await faultOfHandshake(pems);
   if (fault === undefined) return;
-  const [place, caPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsCaFile')];
+  const place = placeOf(config, 'tlsCertFile');
+  const caPlace = placeOf(config, 'tlsCaFile');
   const isDateWrong = DATE_FAULTS.some((code) => fault === certificateFault(code));
   throw cannotStart(`${place} cannot be verified with ${caPlace}: ${fault}`, isDateWrong);
 }

@@ -20,7 +20,8 @@ export function withFallback<T>(
   rule: FallbackRule<T>,
 ): Promise<T> {
   return new Promise((resolve) => {
-    const [stopUsual, stopFallback] = [new AbortController(), new AbortController()];
+    const stopUsual = new AbortController();
+    const stopFallback = new AbortController();
     const finishIfFinal = (result: T, loser: AbortController): T => {
       if (rule.isFinal(result)) {
         loser.abort();

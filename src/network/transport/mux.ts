@@ -526,7 +526,8 @@ export function decodeFrames(message: Buffer): readonly Frame[] | undefined {
     if (end > message.byteLength) return undefined;
     const headers = bodyAt === headersAt ? NO_HEADERS : headersOf(message.toString('utf8', headersAt, bodyAt));
     if (headers === undefined) return undefined;
-    const [id, status] = [message.readUInt32LE(at), message.readUInt16LE(at + 4)];
+    const id = message.readUInt32LE(at);
+    const status = message.readUInt16LE(at + 4);
     frames.push({ id, status, headers, body: message.subarray(bodyAt, end) });
     at = end;
   }

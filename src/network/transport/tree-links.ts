@@ -328,7 +328,11 @@ export class WsLinks {
   #endLargest(): void {
     let largest: WsLink | undefined;
     let most = 0;
-    for (const [link, bytes] of this.#open) if (bytes > most) [largest, most] = [link, bytes];
+    for (const [link, bytes] of this.#open) {
+      if (bytes <= most) continue;
+      largest = link;
+      most = bytes;
+    }
     if (largest === undefined) return;
     this.#counters.repram_link_overflows_total.inc();
     this.#closed(largest);

@@ -175,7 +175,8 @@ export class Migrations {
   #objection({ source, target }: MigrationWish): MigrationAnswer | undefined {
     if (source === target) return refused('a node cannot replace itself');
     if (!mayMigrate(this.#parts.cluster.members, { by: target, target: source })) return { kind: 'needs-root' };
-    const [from, to] = [this.#nodeOf(source), this.#nodeOf(target)];
+    const from = this.#nodeOf(source);
+    const to = this.#nodeOf(target);
     if (from === undefined) return unknown(source);
     if (to === undefined) return unknown(target);
     if (isRoot(this.#parts.cluster.members) && !to.isRoot) return volunteerTarget(from, to);
@@ -202,7 +203,8 @@ export class Migrations {
 
   #quorumObjection(enclave: string): MigrationAnswer | undefined {
     const counted = this.#parts.cluster.voterTable.nodesIn(enclave);
-    const [live, needed] = [counted.filter(isAlive).length, majorityOf(counted.length)];
+    const live = counted.filter(isAlive).length;
+    const needed = majorityOf(counted.length);
     if (live >= needed) return undefined;
     return refused(`too few live nodes in enclave ${enclave}: a quorum needs ${needed}, found ${live}`);
   }
@@ -297,7 +299,8 @@ export class Migrations {
   /** Both nodes learn a migration's outcome from its operation, even if they were down at the time. */
   #reconcile(): void {
     const { clock, self } = this.#parts;
-    const [target, source] = [this.#asTarget, this.#asSource];
+    const target = this.#asTarget;
+    const source = this.#asSource;
     if (target && this.get(target.record.id)?.state === 'failed') target.wasGivenUp();
     const canRestore = source !== undefined && !source.isForward && !source.isOver;
     if (canRestore && this.get(source.id)?.state === 'failed') source.restore();

@@ -57,9 +57,11 @@ export class PurgeAnswers {
 
   /** Returns false if this node refuses the step. */
   take(request: PurgeStep): boolean {
-    const [{ step, ms, from, list, entries, purges: theirs = NO_PURGES }, { purges }] = [request, this.#applier];
+    const { step, ms, from, list, entries, purges: theirs = NO_PURGES } = request;
+    const { purges } = this.#applier;
     if (step === 'ask') return isSameEra(purges.stamp, theirs) && !isBehind(theirs, purges.stamp);
-    const [{ voterTable, state }, joined] = [this.#peers, this.#joined];
+    const { voterTable, state } = this.#peers;
+    const joined = this.#joined;
     const isJoined = joined?.ms === ms && joined.from === from;
     // A purge outlasts a renewal of the list. A removed node doesn't follow the list any more.
     const own = voterTable.list;

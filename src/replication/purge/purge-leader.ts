@@ -114,7 +114,8 @@ export class PurgeLeader {
 
   /** Returns true if a purge has succeeded. After a failure, its entries stay for the next call. Never rejects. */
   async lead(signal: AbortSignal): Promise<boolean> {
-    const [{ clock }, { list }] = [this.#ports, this.#peers.voterTable];
+    const { clock } = this.#ports;
+    const { list } = this.#peers.voterTable;
     if (this.#isBusy || list === undefined) return false;
     const { entries, wantsValues } = this.resign();
     if (clock.monotonicMs() - (this.#failed?.atMs ?? 0) > FAILURE_MS) this.#failed = undefined;
@@ -144,7 +145,8 @@ export class PurgeLeader {
 
   /** This method and its helpers return the reason for a failure. */
   async #purge(purge: Purge, entries: readonly Entry[], wantsValues: boolean): Promise<string | undefined> {
-    const [{ ms }, { purges }] = [purge, this.#parts.repair];
+    const { ms } = purge;
+    const { purges } = this.#parts.repair;
     const why = (await this.#askAll(purge, 'apply', entries)) ?? (await this.#check(purge));
     if (why !== undefined) return why;
     const hasValues = wantsValues || entries.some(({ key }) => !isReservedKey(key));
@@ -172,7 +174,8 @@ export class PurgeLeader {
    * This node first collects the values, and then passes them on.
    */
   async #share({ ms, list, members, signal }: Purge): Promise<string | undefined> {
-    const [{ self, state }, shared] = [this.#peers, this.#shared];
+    const { self, state } = this.#peers;
+    const shared = this.#shared;
     const voters = [...members].filter(([, instance]) => isIn(list.voters, { instance }));
     if (shared?.list === list && shared.ms >= ms && voters.every(([member]) => shared.members.has(member))) return;
     const lacks = (id: string): string => `a voter is dead, and ${id} may lack values`;
@@ -195,7 +198,8 @@ export class PurgeLeader {
 
   /** Takes the step on this node, if the purge may go on. */
   #take(purge: Purge, question: QuestionOf<'purge'>): string | undefined {
-    const [{ self, voterTable }, { list, signal }] = [this.#peers, purge];
+    const { self, voterTable } = this.#peers;
+    const { list, signal } = purge;
     if (signal.aborted || !haveSameVoters(list, voterTable.list)) return 'the voters keep changing';
     if (!holdsForMajority(list.voters, ({ instance }) => this.#takesPart(purge, instance)))
       return 'too few voters are running steadily';
@@ -257,7 +261,9 @@ export class PurgeLeader {
 
   /** Names the nodes that rule out every purge. */
   unfitNodes(): string | undefined {
-    const [{ voterTable }, members, mayMiss] = [this.#peers, this.#members(), this.#mayMissMembers];
+    const { voterTable } = this.#peers;
+    const members = this.#members();
+    const mayMiss = this.#mayMissMembers;
     const { voters = [] } = voterTable.list ?? {};
     const reasons = [
       ...members.filter(isUpstream).map(({ id }) => `${id} is an upstream node`),

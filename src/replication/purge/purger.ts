@@ -83,7 +83,8 @@ export class Purger {
   }
 
   get #forgetsExpired(): boolean {
-    const [{ valuesMs: ms }, turnover] = [this.#parts.repair.purges.stamp, this.#ports.store.expiryTurnover];
+    const { valuesMs: ms } = this.#parts.repair.purges.stamp;
+    const turnover = this.#ports.store.expiryTurnover;
     if (ms !== this.#lastOfValues.ms) this.#lastOfValues = { ms, turnover };
     return turnover - this.#lastOfValues.turnover >= MAX_TURNOVER;
   }
@@ -103,7 +104,8 @@ export class Purger {
     const { latency, state } = this.#peers;
     const voters = latency.votersInOrder;
     if (!state.now.hasCaughtUp || state.now.isNonVoting || this.#leader.unfitNodes()) return false;
-    const [leader, { isDue, wantsValues }] = [voters[0]?.member, this.#needs(voters)];
+    const leader = voters[0]?.member;
+    const { isDue, wantsValues } = this.#needs(voters);
     const entries = isDue ? await this.#search(wantsValues) : [];
     const isMore = costOf(entries) >= MAX_PURGE_BYTES;
     if (isMore) this.#period = 0;
@@ -119,14 +121,17 @@ export class Purger {
   }
 
   #needs(voters: readonly RunningVoter[]): { readonly isDue: boolean; readonly wantsValues: boolean } {
-    const [{ clock, store }, { own, minAgeMs }] = [this.#ports, this.#parts];
-    const [period, forgetsExpired] = [Math.floor(clock.clusterMs() / ROUTINE_MS), this.#forgetsExpired];
+    const { clock, store } = this.#ports;
+    const { own, minAgeMs } = this.#parts;
+    const period = Math.floor(clock.clusterMs() / ROUTINE_MS);
+    const forgetsExpired = this.#forgetsExpired;
     const isRoutine = period !== this.#period;
     // A full voter has some deletions only as votes, so the others must name them.
     const needsAll = isRoutine && (forgetsExpired || own.hasUnstoredDeletions(minAgeMs));
     if (needsAll) for (const { member } of voters) if (member) void this.#ask(member, [[]]);
     const wantsValues = needsAll || this.#isAskedForValues;
-    [this.#period, this.#isAskedForValues] = [period, false];
+    this.#period = period;
+    this.#isAskedForValues = false;
     const wantsTasks = isRoutine && store.forgettableBytes.tasks > 0;
     return { isDue: wantsValues || wantsTasks || this.#needsRoom, wantsValues };
   }

@@ -98,7 +98,9 @@ export class Purges {
 
   /** Moves to another era, and keeps all copies. Members follow the latest era of their own voters. */
   join(theirs: PurgeStamp): void {
-    const [{ role, isNonVoting }, { list }, { era }] = [this.#state.now, this.#voterTable, theirs];
+    const { role, isNonVoting } = this.#state.now;
+    const { list } = this.#voterTable;
+    const { era } = theirs;
     if (era === undefined || isSameEra(this.#stamp, theirs)) return;
     const isOfList = (name: ListName | undefined): boolean => !!name && !!list && compareEras(name.era, list.era) === 0;
     const isLatest = isOfList(era) && (!isOfList(this.#stamp.era) || isLater(era, this.#stamp.era));
@@ -118,7 +120,8 @@ export class Purges {
 
   /** A voter has copied from the previous voters, so it knows their era if they have one. */
   #nameEra(): void {
-    const [{ list }, { era }] = [this.#voterTable, this.#stamp];
+    const { list } = this.#voterTable;
+    const { era } = this.#stamp;
     if (list === undefined || !this.#state.now.isVoter) return;
     if (era === undefined || compareEras(era.era, list.era) !== 0) this.startEra();
   }

@@ -163,7 +163,8 @@ export class UnconfirmedWrites {
   }
 
   #isStored(write: OwnWrite): boolean {
-    const [version, stored] = [this.#versionOf(write), this.#ports.store.lastVersion(write.key)];
+    const version = this.#versionOf(write);
+    const stored = this.#ports.store.lastVersion(write.key);
     return stored !== undefined && compareVersions(stored, version) === 0;
   }
 

@@ -154,7 +154,8 @@ export class Applier {
    * nodes.
    */
   knowsNewer(message: PutMessage): boolean {
-    const [known, id] = [this.#store.lastVersion(message.key), writeIdOf(message)];
+    const known = this.#store.lastVersion(message.key);
+    const id = writeIdOf(message);
     if (id === undefined) return false;
     const order = known === undefined ? -1 : compareVersions(known, id.version);
     return order > 0 || (order < 0 && this.isTooLate(message));

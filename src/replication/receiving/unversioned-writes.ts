@@ -92,6 +92,7 @@ function saltOf(messageId: string, digits: number): number {
 
 /** Rounds up before adding the salt, because a plain sum would be the same for every order of arrival. */
 function raisedAbove({ ms, logical }: Version, { origin }: Version, salt: number): Version {
-  const [least, step] = [Math.max(logical, RAISED - 1), salt > 0 ? 16 ** RAISED_DIGITS : 1];
+  const least = Math.max(logical, RAISED - 1);
+  const step = salt > 0 ? 16 ** RAISED_DIGITS : 1;
   return { ...readingAfter({ ms, logical: Math.min(MAX_LOGICAL, Math.ceil(least / step) * step + salt) }), origin };
 }

@@ -70,7 +70,8 @@ export class LocalReplica {
 
   /** This node's current limits on the entries it accepts. */
   get terms(): Terms {
-    const [{ capacity }, maxTtl] = [this.store, this.#sink.copySeconds];
+    const { capacity } = this.store;
+    const maxTtl = this.#sink.copySeconds;
     return {
       ...(capacity < MAX_VALUE_BYTES && { capacity }),
       ...(Number.isFinite(maxTtl) && { maxTtl }),

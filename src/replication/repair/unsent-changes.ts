@@ -59,7 +59,8 @@ export class UnsentChanges {
     const expired = new Map<string, ExpiredKey>();
     let bytes = 0;
     for (const { key, kind } of this.#changes.slice(start - this.#first)) {
-      const [entry, gone] = [kind === 'copied' ? this.#store.entry(key) : undefined, this.#store.expired(key)];
+      const entry = kind === 'copied' ? this.#store.entry(key) : undefined;
+      const gone = this.#store.expired(key);
       if (entry !== undefined) entries.set(key, entry);
       else if (gone !== undefined) expired.set(key, { key, version: gone.version, expiresAtMs: gone.expiresAtMs });
       bytes += entryCost(key, entry?.bytes.byteLength ?? 0);

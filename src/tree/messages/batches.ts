@@ -12,7 +12,8 @@ export const MAX_BATCH_FRAME_BYTES: number = 256 * 1024;
  */
 export function inBatches(composer: Composer, writes: readonly PutMessage[]): readonly (PutFrame | PutsFrame)[] {
   const frames: (PutFrame | PutsFrame)[] = [];
-  let [batch, roomBytes]: [PutMessage[], number] = [[], 0];
+  let batch: PutMessage[] = [];
+  let roomBytes: number = 0;
   for (const message of writes) {
     const bytes = sizeOf(message);
     if (bytes > MAX_BATCH_BYTES || !fitsPutsCbor(message)) {
@@ -21,7 +22,8 @@ export function inBatches(composer: Composer, writes: readonly PutMessage[]): re
       continue;
     }
     if (bytes > roomBytes) {
-      [batch, roomBytes] = [[], MAX_BATCH_BYTES];
+      batch = [];
+      roomBytes = MAX_BATCH_BYTES;
       frames.push({ type: 'puts', message: composer.puts(batch) });
     }
     batch.push(message);

@@ -76,7 +76,8 @@ function readResult(input: CborInput): ReadResult {
   input.row(FIELDS.result);
   const id = input.count(Number.MAX_SAFE_INTEGER);
   const status = ANSWER_STATUSES[input.count(ANSWER_STATUSES.length - 1)] ?? 'refused';
-  const [version, value] = [readOptionalVersion(input), readValue(input)];
+  const version = readOptionalVersion(input);
+  const value = readValue(input);
   if (value !== undefined && version === undefined) input.fault();
   return { id, status, version, value };
 }

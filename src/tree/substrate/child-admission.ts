@@ -137,7 +137,8 @@ export class ChildAdmission {
       this.#parts.cluster.members.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
     }
-    const [{ tooOld }, where] = [this.#parts.cluster.members, formatHostPort({ host: address, port: httpPort })];
+    const { tooOld } = this.#parts.cluster.members;
+    const where = formatHostPort({ host: address, port: httpPort });
     if (extension !== undefined && isTooOld(extension.protocol)) {
       tooOld.note(id, where);
       return 'too-old';

@@ -23,7 +23,8 @@ export class ReadResults {
 
   readonly #flush = (): void => {
     const results = this.#results;
-    [this.#results, this.#bytes] = [[], 0];
+    this.#results = [];
+    this.#bytes = 0;
     if (results.length > 0) this.#send(results);
   };
 }

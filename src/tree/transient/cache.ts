@@ -133,7 +133,8 @@ export class Cache implements EvictionPolicy {
 
   /** Called with each reply to the `ChangePoller`. */
   polled(reply: ReplicaReply<'digest'>, ask: AskReplica): void {
-    const [{ clock, store }, { bytes, isCatchingUp }] = [this.#parts, reply];
+    const { clock, store } = this.#parts;
+    const { bytes, isCatchingUp } = reply;
     if (this.#hasOldCopies) this.dropCopies();
     this.#dropSpared();
     void this.#settleWrites(reply, ask);

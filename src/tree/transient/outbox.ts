@@ -332,7 +332,8 @@ export class Outbox {
   }
 
   #expire(id: string, write: OutboxWrite): void {
-    const [key, { version }] = [ownedText(write.message.key), versionOf(write.message)];
+    const key = ownedText(write.message.key);
+    const { version } = versionOf(write.message);
     const known = this.expiredWrites.get(key);
     if (known === undefined || compareVersions(version, known.version) > 0)
       this.expiredWrites.set(key, { key, version, expiresAtMs: write.expiresAtMs });

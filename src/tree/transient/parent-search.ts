@@ -419,7 +419,8 @@ export class ParentSearch {
 
   /** A URL's remaining dials may still find a member with a majority. */
   #isLastResort({ address }: ParentTarget): boolean {
-    const [round, name] = [this.#round, formatSeed(address)];
+    const round = this.#round;
+    const name = formatSeed(address);
     return round?.lastResorts.has(name) === true && (!hasUrl(address) || round.tried.has(name));
   }
 

@@ -24,8 +24,10 @@ export function replyIn(
   if (version === undefined || value === undefined) return { version, purges };
   const bytes = value.bytes ?? (own && compareVersions(own.version, version) === 0 ? own.bytes : undefined);
   if (bytes === undefined) return undefined;
-  const [{ ttlSeconds }, shiftMs] = [value, clock.nowMs() - clock.sinceMs(clusterMs) - sentMs];
-  const [expiresAtMs, keptUntilMs] = [value.expiresAtMs + shiftMs, value.keptUntilMs && value.keptUntilMs + shiftMs];
+  const { ttlSeconds } = value;
+  const shiftMs = clock.nowMs() - clock.sinceMs(clusterMs) - sentMs;
+  const expiresAtMs = value.expiresAtMs + shiftMs;
+  const keptUntilMs = value.keptUntilMs && value.keptUntilMs + shiftMs;
   const createdMs = expiresAtMs - ttlSeconds * 1000;
   return { entry: { key, bytes, createdMs, ttlSeconds, expiresAtMs, version, keptUntilMs }, purges };
 }

@@ -149,7 +149,8 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   get status(): TransientStatus {
-    const [{ isOffline }, objection] = [this.#attachment, this.#attachment.objections.latest];
+    const { isOffline } = this.#attachment;
+    const objection = this.#attachment.objections.latest;
     const sinceMs = this.#cutOffSinceMs;
     const info = this.#attachment.parent?.info;
     const parent = info && { id: info.id, address: info.address.host, httpPort: info.address.port, ours: info.isOurs };

@@ -12,7 +12,9 @@ import { RawConnection, statusOf } from '../support/raw-connection.js';
 import { replaceFile } from '../support/replace-file.js';
 import { silentLog, startTestNode } from '../support/test-node.js';
 
-const [READER, WRITER, LEAVER] = ['token-of-the-reader', 'token-of-the-writer', 'token-of-the-leaver'];
+const READER = 'token-of-the-reader';
+const WRITER = 'token-of-the-writer';
+const LEAVER = 'token-of-the-leaver';
 const LASTING = `${READER} reader read\n${WRITER} writer read,write\n`;
 const bearer = (token: string) => `Authorization: Bearer ${token}`;
 
@@ -73,7 +75,8 @@ describe.each([
 
   test('a connection pays for its token only once', async () => {
     const ask = await connection();
-    const [hashes, lane] = [vi.spyOn(ClientTokens.prototype, 'holderOf'), vi.spyOn(PlainRoutes.prototype, 'answer')];
+    const hashes = vi.spyOn(ClientTokens.prototype, 'holderOf');
+    const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
     onTestFinished(() => void vi.restoreAllMocks());
     for (const method of ['PUT', 'GET', 'GET']) await ask(method, bearer(WRITER));
     expect(hashes).toHaveBeenCalledOnce();

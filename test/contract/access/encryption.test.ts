@@ -25,7 +25,9 @@ describe.each([
   const keyOf = (key) => `${name}/${key}`;
 
   test('encrypts in every kind of write', async () => {
-    const [repram, plain, key] = [client({ secret }), client(), keyOf('writes')];
+    const repram = client({ secret });
+    const plain = client();
+    const key = keyOf('writes');
     const writes = [
       () => repram.create(key, 'private 0'),
       () => repram.replace(key, 'private 1', { etag: '*' }),
@@ -45,9 +47,11 @@ describe.each([
   });
 
   test('waits, watches and lists', async () => {
-    const [repram, key] = [client({ secret }), keyOf('inbox/1')];
+    const repram = client({ secret });
+    const key = keyOf('inbox/1');
     const changes = repram.watch(keyOf('inbox/'), { existing: true });
-    const [change, awaited] = [changes.next(), repram.wait(key)];
+    const change = changes.next();
+    const awaited = repram.wait(key);
     const { version } = await repram.put(key, { n: 1 });
     expect(await awaited).toMatchObject({ encrypted: true, size: 7, version });
     expect((await awaited).json()).toEqual({ n: 1 });
@@ -57,7 +61,8 @@ describe.each([
   });
 
   test('names each reason why it cannot read a value', async () => {
-    const [repram, plain] = [client({ secret }), client()];
+    const repram = client({ secret });
+    const plain = client();
     const [own, moved, open] = ['own', 'moved', 'open'].map(keyOf);
     await repram.put(own, 'private');
     await plain.put(moved, await plain.getBytes(own));
@@ -74,7 +79,8 @@ describe.each([
   });
 
   test('shares a claim with clients that have another secret or none', async () => {
-    const [key, clients] = [keyOf('lock'), [client({ secret }), client({ secret: createSecret() }), client()]];
+    const key = keyOf('lock');
+    const clients = [client({ secret }), client({ secret: createSecret() }), client()];
     for (const holder of clients) {
       const claim = await holder.claim(key, { wait: 0, value: 'mine' });
       expect(await holder.getJson(key)).toMatchObject({ value: 'mine' });

@@ -80,7 +80,8 @@ function ask(port: number, path: string, name?: string, options: RequestOptions 
 test('nodes with certificates form a cluster, including attached nodes', async () => {
   const first = await start();
   const peers = [{ host: '127.0.0.1', port: first.port }];
-  const [second, attached] = [await start({ peers }), await start({ peers, inbound: 'false' })];
+  const second = await start({ peers });
+  const attached = await start({ peers, inbound: 'false' });
   await Promise.all([second.joined, attached.joined]);
 
   const clientOf = (node: RunningNode): ApiClient =>
@@ -173,7 +174,8 @@ test('both sides log a warning if a node has a different CA or no TLS', async ()
   const log = new RecordingLog();
   const { port } = await start({}, log);
   const peers = [{ host: '127.0.0.1', port }];
-  const [foreign, plain] = [new RecordingLog(), new RecordingLog()];
+  const foreign = new RecordingLog();
+  const plain = new RecordingLog();
   const strangers = { tlsCertFile: certificates.path('stranger.pem'), tlsKeyFile: certificates.path('stranger.key') };
   const whyOf = ({ lines }: RecordingLog): string => JSON.stringify(lines.filter(({ level }) => level === 'warn'));
 
@@ -225,7 +227,9 @@ test('new connections get a renewed certificate, and existing connections stay o
 test('responses that are read immediately do not count as unread', async () => {
   const tls = await NodeTls.open(member, systemFiles, Date.now());
   const server = new HttpServer({}, tls);
-  const [answered, unread, rest] = [vi.fn(), vi.fn(), vi.fn()];
+  const answered = vi.fn();
+  const unread = vi.fn();
+  const rest = vi.fn();
   const plain: PlainHandler = {
     answer: (_request, _body, _socket, onAnswer) => {
       answered();

@@ -70,7 +70,8 @@ test.each([
 });
 
 test('counters and changes without a hold pass a block, which stays for claims', async () => {
-  const [first, second] = [client(member), client(attached)];
+  const first = client(member);
+  const second = client(attached);
   expect([(await first.increment('counter')).value, (await second.increment('counter')).value]).toEqual([1, 2]);
   for (const repram of [first, second]) {
     expect(await repram.create('data', 1, { hold: false })).toMatchObject({ key: 'data' });

@@ -45,10 +45,8 @@ function decide(outcome: ChangeOutcome) {
 const written = entry(Date.now(), { text: 'value', ttlSeconds: 20 });
 const present = { ...written, tag: '"other"' };
 const facts = { 'x-original-ttl': '20', 'x-remaining-ttl': expect.stringMatching(/^(20|1\d)$/) };
-const [OWN, OTHER] = [
-  { etag: entityTag(written), 'x-fencing-number': String(written.version.ms), ...facts },
-  { etag: '"other"', ...facts },
-];
+const OWN = { etag: entityTag(written), 'x-fencing-number': String(written.version.ms), ...facts };
+const OTHER = { etag: '"other"', ...facts };
 const SOON = { 'retry-after': '1' };
 const outcomes: readonly (readonly [string, ChangeOutcome, number, RegExp, Record<string, unknown>])[] = [
   ['a created value', { kind: 'written', entry: written, isNew: true }, 201, /^OK$/, OWN],
@@ -89,7 +87,8 @@ describe('a conditional write', () => {
     const since = 'If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT';
     await change('PUT', [header, ...('ifMatch' in condition ? [since] : [])], '?ttl=2s');
     await change('DELETE', [header]);
-    const [ofWrite, ofDelete] = [write.mock.calls[0]?.[3], remove.mock.calls[0]?.[1]];
+    const ofWrite = write.mock.calls[0]?.[3];
+    const ofDelete = remove.mock.calls[0]?.[1];
     expect(write.mock.calls).toEqual([['k', Buffer.from('value'), 2, ofWrite, undefined, undefined]]);
     expect(remove.mock.calls).toEqual([['k', ofDelete, undefined, undefined, ROOM_CHECK]]);
     for (const sent of [ofWrite, ofDelete]) expect({ ...sent, sparesLock: undefined }).toEqual(condition);

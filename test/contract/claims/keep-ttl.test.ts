@@ -70,7 +70,8 @@ test('ttl=keep writes nothing without If-Match, or if the key has no value', asy
 test('replace keeps the expiry over HTTP and over a session, without a warning', async () => {
   const onWarning = vi.fn();
   const options = { etag: '*', ttl: 'keep' };
-  const [byHttp, bySession] = [await create('http'), await create('session')];
+  const byHttp = await create('http');
+  const bySession = await create('session');
   const written = await connect(node.url, { WebSocket: false, onWarning }).replace('http', 'new', options);
   expect(written).not.toHaveProperty('adjusted');
   expect(written?.expiresIn).toBeLessThan(500);
@@ -84,7 +85,8 @@ test('replace keeps the expiry over HTTP and over a session, without a warning',
 });
 
 test("the client's other writes reject 'keep'", async () => {
-  const [repram, options] = [node.client, { ttl: 'keep' }];
+  const repram = node.client;
+  const options = { ttl: 'keep' };
   const calls = [repram.put('k', 1, options), repram.create('k', 1, options), repram.keep('k', 1, options)];
   for (const result of await Promise.allSettled([...calls, repram.claim('k', options)])) {
     expect(result).toMatchObject({ reason: expect.any(BadUsage) });

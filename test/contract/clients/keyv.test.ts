@@ -43,7 +43,8 @@ test('clear() lists the keys through a quorum', async () => {
 });
 
 test('a long URL works as a key', async () => {
-  const [keyv, key] = [new Keyv(store(), { throwOnErrors: true }), `GET:https://a/../?ü#${'x'.repeat(2000)}`];
+  const keyv = new Keyv(store(), { throwOnErrors: true });
+  const key = `GET:https://a/../?ü#${'x'.repeat(2000)}`;
   await keyv.set(key, 1);
   expect(await keyv.get(key)).toBe(1);
 });
@@ -74,7 +75,8 @@ test.each([
     await repram.close();
     await small.stop();
   });
-  const [cache, value] = [new RepramStore(repram), 'x'.repeat(bytes)];
+  const cache = new RepramStore(repram);
+  const value = 'x'.repeat(bytes);
   await cache.set('page', 'old');
   await repram.put('filler', 'x'.repeat(795_000));
   await expect(cache.set('page', value)).rejects.toMatchObject({ code: 'storage_full' });

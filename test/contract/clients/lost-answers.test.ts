@@ -17,7 +17,8 @@ afterAll(() => node.stop());
 
 /** Runs `call` on a client that loses the answer to its first change, after the node has applied it. */
 async function losingAnswer<T>(transport: string, call: (repram: Repram) => Promise<T>): Promise<T> {
-  let [isArmed, hasAnswered] = [false, false];
+  let isArmed = false;
+  let hasAnswered = false;
   class LossySocket extends WebSocket {
     override emit(event: string, ...args: unknown[]): boolean {
       if (event !== 'message') return super.emit(event, ...args);

@@ -18,7 +18,9 @@ afterAll(() => node.stop());
 
 /** Starts `mcp` as a client of the node. */
 function agent(env: object, ...flags: string[]) {
-  const [stdin, answers, handlers] = [new PassThrough(), new Map(), new Map()];
+  const stdin = new PassThrough();
+  const answers = new Map();
+  const handlers = new Map();
   const write = async (line: string) => {
     if (line === '') return;
     const { id, result } = JSON.parse(line);
@@ -36,7 +38,8 @@ function agent(env: object, ...flags: string[]) {
   const ended = runCli(['mcp', ...flags], io);
   const call = (tool: string, args: object) =>
     new Promise<Record<string, unknown>>((resolve) => {
-      const [id, params] = [randomUUID(), { name: `repram_${tool}`, arguments: args }];
+      const id = randomUUID();
+      const params = { name: `repram_${tool}`, arguments: args };
       answers.set(id, resolve);
       stdin.write(`${JSON.stringify({ jsonrpc: '2.0', id, method: 'tools/call', params })}\n`);
     });
@@ -55,9 +58,11 @@ function spyOnRequests() {
 }
 
 async function holder(env: object, ...flags: string[]) {
-  const [name, ada] = [randomUUID(), agent(env, ...flags)];
+  const name = randomUUID();
+  const ada = agent(env, ...flags);
   await node.client.queue(name).add('work');
-  const [lock, task] = [await ada.call('lock', { key: name }), await ada.call('take_task', { queue: name })];
+  const lock = await ada.call('lock', { key: name });
+  const task = await ada.call('take_task', { queue: name });
   return { name, ada, lock, task };
 }
 
@@ -88,7 +93,8 @@ test.each([false, true])(
 );
 
 test('a lock that the agent has renewed through another process is freed too', async () => {
-  const [{ name, ada, lock }, other] = [await holder({}, '--release-on-exit'), agent({})];
+  const { name, ada, lock } = await holder({}, '--release-on-exit');
+  const other = agent({});
   await other.call('renew_lock', { key: name, lock_id: lock.lock_id });
   await other.end('stdin');
   await ada.end('SIGTERM');

@@ -52,7 +52,8 @@ describe.each([true, false])('with a session: %s', (hasSession) => {
 
   test.each(['', ISSUED, `${ISSUED}.1000000000000`])('agents that both start with "%s" take turns', async (id) => {
     const { ada, bob } = await agents(hasSession);
-    const [held, waiting] = [await ada('lock', id), await bob('lock', id)];
+    const held = await ada('lock', id);
+    const waiting = await bob('lock', id);
     expect([held.locked, waiting.locked]).toEqual([true, false]);
     expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: false, lock_id: waiting.lock_id });
     for (const other of [waiting.lock_id, ISSUED]) {
@@ -96,7 +97,8 @@ describe.each([true, false])('with a session: %s', (hasSession) => {
 test('a holder that asks again learns that, but not its id, and every refusal has the time left', async () => {
   const { ada, bob } = await agents();
   const { lock_id } = await ada('lock');
-  const [own, other] = [await ada('lock'), await bob('lock')];
+  const own = await ada('lock');
+  const other = await bob('lock');
   expect(own).toMatchObject({ locked: false, held_by_this_session: true, ...LEFT });
   expect(own.reason).toContain('already holds the lock');
   expect(JSON.stringify(own)).not.toContain(lock_id);
@@ -142,7 +144,8 @@ test("an agent can't delete a lock by its version, whatever the lock's value", a
 
 test('a lock above a day is refused', async () => {
   const { ada } = await agents();
-  const [tooLong, refused] = [{ ttl_seconds: 86_401 }, { code: 'ttl_too_long' }];
+  const tooLong = { ttl_seconds: 86_401 };
+  const refused = { code: 'ttl_too_long' };
   expect(await ada('lock', undefined, tooLong)).toMatchObject(refused);
   const { lock_id } = await ada('lock', undefined, { ttl_seconds: 86_400 });
   expect(await ada('renew_lock', lock_id, tooLong)).toMatchObject(refused);

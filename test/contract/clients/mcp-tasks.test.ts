@@ -61,7 +61,9 @@ test.each([[0], [false], [[]], [{}]])('%j is a task and a result, but no error',
 });
 
 test('a result that is too large sets the task aside, unless nobody wants it', async () => {
-  const [wanted, unwanted, result] = [await taken(), await taken({ result_ttl_seconds: 0 }), 'x'.repeat(70_000)];
+  const wanted = await taken();
+  const unwanted = await taken({ result_ttl_seconds: 0 });
+  const result = 'x'.repeat(70_000);
   await expect(call('finish_task', { ...wanted.held, result })).rejects.toThrow();
   expect(await call('get_task', wanted.name)).toMatchObject({ state: 'set_aside' });
   expect(await call('finish_task', { ...unwanted.held, result })).toMatchObject({ state: 'done' });

@@ -236,7 +236,8 @@ test.each(['legacy', 'auto'] as const)("an agent's cancellation ends only its ow
   const metrics = async () => (await ask(node.port, 'GET', '/v1/metrics')).body.toString();
   const waits = (count: number) => expect.poll(metrics, { timeout: 5000 }).toContain(`\nrepram_waits ${count}\n`);
   const cancel = new AbortController();
-  const [cancelled, patient] = [take(cancel.signal), take()];
+  const cancelled = take(cancel.signal);
+  const patient = take();
   await waits(2);
   cancel.abort();
   await expect(cancelled).rejects.toThrow();

@@ -42,7 +42,8 @@ describe('methods', () => {
   });
 
   test.each(CONTROL)('HEAD %s matches GET, without the body', async (path) => {
-    const [get, head] = [await ask(node.port, 'GET', path), await ask(node.port, 'HEAD', path)];
+    const get = await ask(node.port, 'GET', path);
+    const head = await ask(node.port, 'HEAD', path);
     expect(head.status).toBe(get.status);
     expect(head.headers['content-type']).toBe(get.headers['content-type']);
     expect(head.body).toHaveLength(0);

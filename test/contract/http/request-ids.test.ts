@@ -25,7 +25,8 @@ test.each([
   ['query-in-router', ['X-Unusual: 1']],
 ])('members and attached nodes give a repeat the first answer (%s)', async (key, more) => {
   const everywhere = async (method: string, path: string, headers: string[], body?: string) => {
-    const [id, isInQuery] = [`${randomUUID()}.1.1`, key.startsWith('query')];
+    const id = `${randomUUID()}.1.1`;
+    const isInQuery = key.startsWith('query');
     const options = { headers: [...(isInQuery ? [] : [`X-REPRAM-Request-Id: ${id}`]), ...headers, ...more], body };
     const target = isInQuery ? `${path}${path.includes('?') ? '&' : '?'}request=${id}` : path;
     const answers = [];
@@ -127,7 +128,8 @@ test("a different task can't use the id of a task, even after that task is done"
 });
 
 test('a queue tells serials apart, and prefers its own parameters', async () => {
-  const [client, own] = [randomUUID(), randomUUID()];
+  const client = randomUUID();
+  const own = randomUUID();
   const add = async (query: string) => json(await post(`/v1/queues/long/add?request=${client}.${query}`)).id;
   const first = await add('2.1');
   expect([await add('2.2.99'), await add(`2.1&request_id=${own}`)]).toEqual([first, own]);

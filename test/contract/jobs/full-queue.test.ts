@@ -25,7 +25,8 @@ async function startFull(options: object = { resultTtl: '1h' }) {
 
 test('work keeps a finished task until its result has room, and holds no other task meanwhile', async () => {
   const { client, jobs, waiting } = await startFull();
-  const [run, onError] = [vi.fn(() => RESULT), vi.fn()];
+  const run = vi.fn(() => RESULT);
+  const onError = vi.fn();
   void jobs.work(run, { onError });
   await waiting();
   expect(await jobs.stats()).toMatchObject({ running: 1, waiting: 1 });

@@ -128,7 +128,8 @@ describe("an agent's lock", () => {
   });
 
   test.each(['signal', 'abandoned'])('is released if %s aborts during the write', async (name) => {
-    const [key, cancel] = [randomUUID(), new AbortController()];
+    const key = randomUUID();
+    const cancel = new AbortController();
     const { change } = Calls.prototype;
     const spy = vi.spyOn(Calls.prototype, 'change').mockImplementation(function (...args) {
       cancel.abort(new Error('cancelled'));

@@ -58,7 +58,8 @@ test('queues beyond the limit share one label, and an empty queue loses its labe
 });
 
 test('a cut-off node reports no queues, because its old copy would raise alerts', async () => {
-  const [metrics, now] = [new PrometheusMetrics(), { isCutOff: true }];
+  const metrics = new PrometheusMetrics();
+  const now = { isCutOff: true };
   const counts = () => ({ waiting: 1, running: 0, delayed: 0, aside: 3, oldestMs: 5000 });
   registerQueueGauges(metrics, { jobs: { copies: { names: ['mail'], counts } }, state: { now } }, () => true);
   expect(await metrics.text()).not.toMatch(/^repram_queue/m);

@@ -99,7 +99,8 @@ test('only a client with the secret reads a listed value', async () => {
 test('a worker has its name on every task', async () => {
   const queue = queueOf({ name: 'bob' });
   await queue.addMany([1, 2, 3].map((value) => ({ value })));
-  const [stop, seen] = [new AbortController(), []];
+  const stop = new AbortController();
+  const seen = [];
   await queue.work(async ({ id }) => seen.push((await queue.get(id)).worker) === 3 && stop.abort(), {
     signal: stop.signal,
   });
@@ -133,7 +134,8 @@ test("an agent finds another agent's task and puts it back", async () => {
 });
 
 test("a nameless agent's task doesn't name the server as its worker, and states have the tools' spelling", async () => {
-  const [queue, context] = [randomUUID(), { notes: node.client, signal: new AbortController().signal }];
+  const queue = randomUUID();
+  const context = { notes: node.client, signal: new AbortController().signal };
   const call = (name: string, args = {}) => callTool(`repram_${name}`, { queue, ...args }, context);
   await call('add_task', { data: 'x' });
   await call('take_task');

@@ -19,9 +19,11 @@ test.each([
   keepSessionsOpen();
   const { url } = await nodes.substrate(name);
   await vi.waitUntil(async () => (await fetch(`${url}/readyz`)).ok, { timeout: 60_000 });
-  const [repram, abort] = [connect(url, { WebSocket: Socket }), new AbortController()];
+  const repram = connect(url, { WebSocket: Socket });
+  const abort = new AbortController();
   onTestFinished(() => repram.close());
-  const [{ signal }, jobs] = [abort, repram.queue('jobs')];
+  const { signal } = abort;
+  const jobs = repram.queue('jobs');
   const { id } = await jobs.add('x', { resultTtl: '5m' });
   const waits = Promise.allSettled([
     repram.wait('key', { signal }),

@@ -41,7 +41,8 @@ test.runIf(process.platform === 'linux')('catches up with the requests of old an
 
 test('catches up even if a connection arrives in every turn', async () => {
   const { server, door } = await started();
-  let [turns, isBehind] = [0, true];
+  let turns = 0;
+  let isBehind = true;
   void server.caughtUp().then(() => {
     isBehind = false;
   });

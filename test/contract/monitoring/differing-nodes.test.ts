@@ -5,7 +5,8 @@ import { RecordingLog } from '../../support/ports.js';
 import { ask, json } from '../support/ask.js';
 import { metricIs, put, status, TreeNodes } from '../support/tree-nodes.js';
 
-const [TOKEN, OTHER] = ['t'.repeat(32), 'o'.repeat(32)];
+const TOKEN = 't'.repeat(32);
+const OTHER = 'o'.repeat(32);
 const BEARER = `Authorization: Bearer ${TOKEN}`;
 
 const nodes = new TreeNodes({ drainTimeoutMs: 0 });

@@ -132,7 +132,9 @@ describe('GET /v1/events', () => {
     const node = await start();
     await join(node, 'a');
     const reader = await read(node.port, '?kinds=joined', { 'last-event-id': '7' });
-    const [hello, gap, joined] = [await reader.next(), await reader.next(), await reader.next()];
+    const hello = await reader.next();
+    const gap = await reader.next();
+    const joined = await reader.next();
     expect(hello).toMatchObject({ kind: 'hello', id: 7 });
     expect(gap).toMatchObject({ kind: 'gap', after: 7, id: joined.id - 1 });
     expect(memberOf(joined)?.id).toBe('a');
@@ -267,7 +269,8 @@ describe('events in a program', () => {
 describe('a stream', () => {
   /** Serves only the event routes, with a virtual clock and an event log that accepts events of any size. */
   async function serve() {
-    const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
+    const clock = new VirtualClock();
+    const metrics = new ReadableMetrics();
     const events = new EventLog({ clock, log: new RecordingLog() });
     const routes = new EventRoutes({ clock, metrics }, 'n', { live: () => [] }, events, {
       trustProxy: false,

@@ -6,7 +6,8 @@ import { replaceFile } from '../support/replace-file.js';
 import { SkippingClock } from '../support/skipping-clock.js';
 import { silentLog, startTestNode } from '../support/test-node.js';
 
-const [TOKEN, MISPLACED] = ['a-token-for-alice', 'a-misplaced-token'];
+const TOKEN = 'a-token-for-alice';
+const MISPLACED = 'a-misplaced-token';
 
 test('every node shows a rejected tokens file until it is fixed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'repram-'));

@@ -39,7 +39,8 @@ test('ready rejects if the node stops first', async () => {
 test('node.client opens no connection, even for more calls than a session runs at once', async () => {
   await using node = await startTestNode({ clientToken: 't'.repeat(32) });
   using connect = vi.spyOn(Socket.prototype, 'connect');
-  const [{ client }, value] = [node, 'x'.repeat(1000)];
+  const { client } = node;
+  const value = 'x'.repeat(1000);
   const waiting = client.wait('key');
   await client.create('key', value);
   expect((await waiting).text()).toBe(value);

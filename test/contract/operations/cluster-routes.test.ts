@@ -40,10 +40,16 @@ describe('nodes', () => {
     });
     expectBaseHeaders(answer.headers);
     const common = { address: '10.0.0.2', http_port: 8080, enclave: 'default' };
-    const [a, b] = [
-      { id: 'a', ...common, state: 'alive', failed_probes: 0, role: 'substrate', children: ['c'], version: '1.2.3' },
-      { id: 'b', ...common, state: 'dead', failed_probes: 3, incarnation: 7, last_heard_ms: 1500, self: false },
-    ];
+    const a = {
+      id: 'a',
+      ...common,
+      state: 'alive',
+      failed_probes: 0,
+      role: 'substrate',
+      children: ['c'],
+      version: '1.2.3',
+    };
+    const b = { id: 'b', ...common, state: 'dead', failed_probes: 3, incarnation: 7, last_heard_ms: 1500, self: false };
     expect(json(answer)).toEqual({ nodes: [{ ...a, self: true }, b] });
     expect(await clientOf(node).nodes()).toEqual([{ ...a, self: true }, b]);
     expect(await clientOf(node).node('b')).toEqual(b);
@@ -116,7 +122,8 @@ describe('removing a node', () => {
 
 describe('operations', () => {
   test('include their steps and wall-clock times', async () => {
-    const [beganMs, changedMs] = [Date.now() - 5000, Date.now() - 1000];
+    const beganMs = Date.now() - 5000;
+    const changedMs = Date.now() - 1000;
     const steps = [{ name: 'tell', state: 'done' as const, detail: 'all of 3 know' }];
     node.operations.known = [operation('t', { state: 'done', steps, beganMs, changedMs })];
     const [known] = await clientOf(node).operations();

@@ -48,7 +48,9 @@ function volunteer(
 }
 
 test('passes the request to a live root that is not its subject, and follows the operation there', async () => {
-  const [subject, down, live] = [await fakeRoot(), await fakeRoot(), await fakeRoot()];
+  const subject = await fakeRoot();
+  const down = await fakeRoot();
+  const live = await fakeRoot();
   const alive = [subject.port, live.port];
   const port = await volunteer([subject.port, down.port, live.port], { alive, subject: subject.port });
   const answer = await ask(port, 'POST', '/a%2Fb?force=true', { headers: ['Authorization: Bearer t'], body: 'wish' });
@@ -69,7 +71,8 @@ test('counts the operations whose root it has forgotten', async () => {
 });
 
 test('tries the next root only if the request was not delivered', async () => {
-  const [broken, last] = [await fakeRoot(0), await fakeRoot()];
+  const broken = await fakeRoot(0);
+  const last = await fakeRoot();
   const port = await volunteer([await closedPort(), broken.port, last.port]);
   expect((await ask(port, 'DELETE', '/')).status).toBe(504);
   expect([broken.seen.length, last.seen.length]).toEqual([1, 0]);

@@ -45,7 +45,8 @@ test.each([
     return { kind: 'unmet' };
   });
   onTestFinished(() => change.mockRestore());
-  const [before, sentMs] = [await read('sum', 'put'), performance.now()];
+  const before = await read('sum', 'put');
+  const sentMs = performance.now();
   expect(await send()).toBe(412);
   const clientMs = performance.now() - sentMs;
   const timedMs = 1000 * ((await read('sum', 'put')) - before);
@@ -85,7 +86,9 @@ describe.each([
 
 test('the process metrics are in seconds and bytes', async () => {
   const cpuS = () => Object.values(process.cpuUsage()).reduce((sum, micros) => sum + micros) / 1e6;
-  const [before, reported, after] = [cpuS(), await metric(node.port, 'process_cpu_seconds_total'), cpuS()];
+  const before = cpuS();
+  const reported = await metric(node.port, 'process_cpu_seconds_total');
+  const after = cpuS();
   expect(reported).toBeGreaterThanOrEqual(before);
   expect(reported).toBeLessThanOrEqual(after);
   expect(await metric(node.port, 'process_start_time_seconds')).toBeCloseTo(Date.now() / 1000 - process.uptime(), -1);

@@ -55,7 +55,8 @@ describe.each([
   ['HTTP', { WebSocket: false }],
 ] as const)('over %s', (_, options) => {
   test('each increment gets its own number, up to the limit', async () => {
-    const [repram, key] = [client(options), `${newName()}/a b+&é`];
+    const repram = client(options);
+    const key = `${newName()}/a b+&é`;
     // A waiting take opens the session.
     expect(await repram.queue(newName()).take({ wait: '50ms' })).toBeUndefined();
     const counts = await Promise.all([1, 2, 3, 4].map(() => repram.increment(key, { by: 2, limit: 6 })));
@@ -99,7 +100,8 @@ describe.each([
     expect(await jobs.wait('a', { for: '10ms' })).toBeUndefined();
     await (await jobs.take())?.postpone({ delay: 60 });
     const { value, ...status } = await jobs.get('a');
-    const [age, dueIn] = [expect.any(Number), expect.closeTo(60, -1)];
+    const age = expect.any(Number);
+    const dueIn = expect.closeTo(60, -1);
     expect([value.text(), status]).toEqual(['x', { id: 'a', state: 'delayed', attempts: 0, age, dueIn }]);
     expect(await (await jobs.take())?.done(new Map())).toBe(true);
     const task = await jobs.take();
@@ -111,7 +113,8 @@ describe.each([
   });
 
   test("a task that is aborted with the worker's signal uses no attempt", async () => {
-    const [jobs, stop] = [client(options).queue(newName()), new AbortController()];
+    const jobs = client(options).queue(newName());
+    const stop = new AbortController();
     const { id } = await jobs.add('x');
     const run = (): void => {
       stop.abort();
@@ -123,7 +126,9 @@ describe.each([
 
   test('a task that throws is set aside, and the worker goes on', async () => {
     const jobs = client(options).queue(newName(), { maxAttempts: 2 });
-    const [stop, seen, errors] = [new AbortController(), [] as string[], [] as unknown[]];
+    const stop = new AbortController();
+    const seen = [] as string[];
+    const errors = [] as unknown[];
     const run = (task: Task): void => {
       seen.push(`${task.id} ${task.attempts}`);
       if (task.json<{ last: boolean }>().last) stop.abort();
@@ -140,7 +145,8 @@ describe.each([
   });
 
   test('1,000 idle workers leave room for other calls, and take nothing after they stop', async () => {
-    const [jobs, stop] = [client(options).queue(newName()), new AbortController()];
+    const jobs = client(options).queue(newName());
+    const stop = new AbortController();
     const working = jobs.work(() => undefined, { concurrency: 1000, signal: stop.signal });
     await jobs.add('first');
     await expect.poll(() => jobs.stats()).toEqual(EMPTY);
@@ -210,7 +216,9 @@ test('a worker that lost its lease cannot remove a newer task with the same id',
 });
 
 test("tasks are encrypted, and one that can't be decrypted doesn't end work", async () => {
-  const [secret, stop, seen] = [createSecret(), new AbortController(), [] as unknown[]];
+  const secret = createSecret();
+  const stop = new AbortController();
+  const seen = [] as unknown[];
   const plain = client().queue(newName());
   const jobs = client({ secret }).queue(plain.name);
   const { id } = await jobs.add('hidden');
@@ -278,7 +286,8 @@ describe('the command line', () => {
   });
 
   test('work passes each task to a command, and stops on a signal', async () => {
-    const [name, world] = [newName(), new FakeWorld({ client: client() })];
+    const name = newName();
+    const world = new FakeWorld({ client: client() });
     expect((await run('queue', 'add', name, 'good 1', '--id', 'good')).stdout).toBe('good\n');
     await run('queue', 'add', name, 'wrong', '--id', 'bad', '--max-attempts', '1');
     // This must use no attempt.

@@ -21,7 +21,9 @@ import { RawConnection } from '../support/raw-connection.js';
 import { connectBySession, encodeCalls, openSession } from '../support/session-calls.js';
 import { TreeNodes } from '../support/tree-nodes.js';
 
-const [READER, WRITER, LATER] = ['token-of-the-reader', 'token-of-the-writer', 'token-that-comes-later'];
+const READER = 'token-of-the-reader';
+const WRITER = 'token-of-the-writer';
+const LATER = 'token-that-comes-later';
 const SECRETS = { secret: 'secret-of-the-cluster', former: 'secret-of-before', admin: 'token-of-the-admins' };
 const OTHERS = ['a-key-of-a-client', 'a-value-of-a-client', 'token-of-nobody-here', 'a-token-in-a-bad-file'];
 const ALL = [READER, WRITER, LATER, ...Object.values(SECRETS), ...OTHERS];
@@ -236,7 +238,8 @@ describe('a node that has been replaced', () => {
 
   test('redirects clients, which forward their token only if the path is unchanged', async () => {
     const target = await serve();
-    const [moved, elsewhere] = [await serve(target), await serve(`${target}/other`)];
+    const moved = await serve(target);
+    const elsewhere = await serve(`${target}/other`);
     const apiAt = (url: string) =>
       new ApiClient({ request: createHttpRequest() }, { url, timeoutMs: 30_000, token: WRITER });
     expect(await connect(moved, { token: WRITER }).put('k', 'x')).toMatchObject({ quorum: true });

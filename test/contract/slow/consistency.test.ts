@@ -78,7 +78,8 @@ describe('in a cluster of three nodes', () => {
       .poll(() => Promise.all(nodes.map(({ port }) => metric(port, 'repram_quorum_basis'))))
       .toEqual([3, 3, 3]);
     for (let round = 0; round < 9; round++) {
-      const [writer, reader] = [nodes[round % 3], nodes[(round + 1) % 3]];
+      const writer = nodes[round % 3];
+      const reader = nodes[(round + 1) % 3];
       if (writer === undefined || reader === undefined) throw new Error('no such node');
       const value = round === 8 ? 'v'.repeat(10 * 1024 * 1024) : `value ${round}`;
       expect((await put(writer, 'register', value)).status).toBe(201);

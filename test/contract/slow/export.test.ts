@@ -44,7 +44,10 @@ function earlierFile(): string {
 }
 
 test('carries values, counters and expiry times to another node', async () => {
-  const [from, to, file, large] = [await start(), await start(), earlierFile(), randomBytes(40_000)];
+  const from = await start();
+  const to = await start();
+  const file = earlierFile();
+  const large = randomBytes(40_000);
   await from.client.put('large', large);
   await from.client.put('empty', '');
   await from.client.put('taken', 'older');
@@ -127,7 +130,8 @@ test('imports the values of a cut file, without waiting for old locks', async ()
 });
 
 test('restores the mark and the expiry of a lock, and marks nothing else', async () => {
-  const [from, to] = [await start(), await start()];
+  const from = await start();
+  const to = await start();
   await from.client.claim('job', { ttl: 600 });
   await from.client.create('plain', 'v');
   const { stdout: stdin } = await run(from.world, 'export');
@@ -239,7 +243,8 @@ test.each([
 });
 
 test('an export from a node that may lack values keeps an earlier file', async () => {
-  const [{ world, client }, file] = [await start(), earlierFile()];
+  const { world, client } = await start();
+  const file = earlierFile();
   await client.put('only', 'one');
   const status = { ...JSON.parse((await run(world, 'status', '--json')).stdout), parent_cut_off: true };
   const cutOff = (call: HttpCall) => (call.path.startsWith('/v1/status') ? jsonAnswer(status) : world.answer(call));
@@ -273,7 +278,8 @@ function keptBeside(file: string): Buffer[] {
   return names.map((name) => readFileSync(join(dirname(file), name)));
 }
 
-const [RESTARTED, RUNNING] = [{ uptime: '60s' }, { uptime: '9000s' }];
+const RESTARTED = { uptime: '60s' };
+const RUNNING = { uptime: '9000s' };
 
 test.each([
   ['keeps', 'after an empty start', backup(), RESTARTED, 0],
@@ -326,7 +332,8 @@ test.each([
 });
 
 test('a kept backup survives later exports and crashes, and kept files are bounded', async () => {
-  const [file, real] = [earlierFile(), Buffer.from(backup({ value: 'the real backup' }))];
+  const file = earlierFile();
+  const real = Buffer.from(backup({ value: 'the real backup' }));
   const exportAgain = () => run(fakeNode({ status: RESTARTED }), 'export', '--file', file);
   writeFileSync(file, real);
   writeFileSync(`${file}.until-20200101T000000Z.0123abcd.kept`, V1);

@@ -49,7 +49,8 @@ async function serve(
   meanwhile?: () => Promise<unknown>,
   rolling = false,
 ): Promise<Visit> {
-  const [app, store] = [express(), new SessionStore(repram)];
+  const app = express();
+  const store = new SessionStore(repram);
   app.use(session({ store, secret: 's', resave, rolling, saveUninitialized: false, cookie: { maxAge: 50_000 } }));
   app.use(async (request, response) => {
     await meanwhile?.();
@@ -135,7 +136,8 @@ test('a lost response does not reach the app, and never refunds twice', async ()
 });
 
 test('nodes share a window, which no refund or look starts', async () => {
-  const [repram, store] = [client(0), new LimitStore(client(1))];
+  const repram = client(0);
+  const store = new LimitStore(client(1));
   await store.decrement('ada');
   expect(await repram.increment('rate-limit/ada', { by: 0 })).toEqual({ counted: true, value: 0, expiresIn: 1 });
   expect(await store.get('ada')).toBeUndefined();
@@ -180,7 +182,8 @@ test.each([
   const { cookie } = await app(`/?user=ada&age=${lifetime * 1000}`);
   const entry = await repram.getEntry(keyOf(cookie), { quorum: true });
   const aged = entry && Object.defineProperty(entry, 'expiresIn', { value: entry.ttl - age });
-  const [read, replace] = [vi.spyOn(repram, 'getEntry').mockResolvedValueOnce(aged), vi.spyOn(repram, 'replace')];
+  const read = vi.spyOn(repram, 'getEntry').mockResolvedValueOnce(aged);
+  const replace = vi.spyOn(repram, 'replace');
   await app('/', cookie);
   expect(read).toHaveBeenCalledOnce();
   // Only a rolling cookie at the maximum TTL needs another refresh soon.
@@ -214,7 +217,8 @@ test.each([
   ['touch', -1000, undefined],
   ['set', 600_000, 600],
 ] as const)('%s follows a `cookie.expires` in %i ms', async (method, ms, ttl) => {
-  const [repram, id] = [client(0), method + ms];
+  const repram = client(0);
+  const id = method + ms;
   const store = new SessionStore(repram);
   for (const isCopy of [false, true]) {
     await promisify(store.set.bind(store))(id, expiringIn(3_600_000));
@@ -227,7 +231,8 @@ test.each([
 test('an outdated `cookie.expires` does not end a session that is in use', async () => {
   const repram = client(0);
   const store = new SessionStore(repram);
-  const [get, set] = [promisify(store.get.bind(store)), promisify(store.set.bind(store))];
+  const get = promisify(store.get.bind(store));
+  const set = promisify(store.set.bind(store));
   await repram.create('session/used', JSON.stringify(expiringIn(-1000)), { ttl: 600 });
   await set('used', Object.assign((await get('used')) as SessionData, { program: 1 }));
   const loaded = await promisify(store.load.bind(store))('used');

@@ -252,7 +252,8 @@ describe('a connection', () => {
 
   test('is closed after the idle timeout, but not while a write is pending', async () => {
     const { writes, send } = await serve({ keepAliveMs: 20 });
-    const [writing, idle] = [await send('PUT'), await send('GET')];
+    const writing = await send('PUT');
+    const idle = await send('GET');
     expect(statusOf(await idle.answer())).toBe(200);
     expect(await idle.ended()).toBe(true);
     writes[0]?.();
@@ -262,7 +263,8 @@ describe('a connection', () => {
 
   test('gets the response to a pending write before the server closes', async () => {
     const { server, writes, send } = await serve();
-    const [writing, idle] = [await send('PUT'), await send('GET')];
+    const writing = await send('PUT');
+    const idle = await send('GET');
     await idle.answer();
     await expect.poll(() => writes).toHaveLength(1);
     const closed = server.close();

@@ -95,7 +95,8 @@ async function expectReport({ node, log }: Awaited<ReturnType<typeof start>>, te
 
 describe('a node behind a forward proxy', () => {
   it('finds out that it must attach, and attaches by a name that only the proxy knows', async () => {
-    const [{ node: parent }, { env }] = [await start(), await mockProxy(200)];
+    const { node: parent } = await start();
+    const { env } = await mockProxy(200);
     const { node } = await laptop('hidden.test', parent.port, env, {
       inbound: 'auto',
       address: defaultConfig().address,
@@ -108,14 +109,16 @@ describe('a node behind a forward proxy', () => {
   });
 
   it('attaches directly if it can, without asking the proxy', async () => {
-    const [{ node: parent }, { env, asked }] = [await start(), await mockProxy(403)];
+    const { node: parent } = await start();
+    const { env, asked } = await mockProxy(403);
     await (await laptop('direct.test', parent.port, env)).node.joined;
     await (await laptop('direct.test', parent.port, { HTTP_PROXY: '::' })).node.joined;
     expect(asked).toEqual([]);
   });
 
   it('does not need the proxy just because local DNS is slow', async () => {
-    const [{ node: parent, log }, { env }] = [await start(), await mockProxy(200)];
+    const { node: parent, log } = await start();
+    const { env } = await mockProxy(200);
     const proxy = new ForwardProxy({ clock: systemClock, log }, env, () => true);
     const dialer = new WsDialer(new WsLinks({ log, metrics: new ReadableMetrics() }), undefined, undefined, proxy);
     const seed = { host: 'slow.test', port: parent.port };
@@ -140,7 +143,8 @@ describe('TLS through a forward proxy', async () => {
   afterAll(() => certificates.remove());
 
   it('attaches to an https:// URL without a certificate of its own', async () => {
-    const [{ node: parent }, { env }] = [await start({ ...files, tlsCaFile: undefined }), await mockProxy(200)];
+    const { node: parent } = await start({ ...files, tlsCaFile: undefined });
+    const { env } = await mockProxy(200);
     const peers = [{ host: 'hidden.test', port: parent.port, url: `https://hidden.test:${parent.port}` }];
     const { node } = await start({ inbound: 'false', peers, tlsCaFile: files.tlsCaFile }, env);
     await node.joined;
@@ -148,7 +152,8 @@ describe('TLS through a forward proxy', async () => {
   });
 
   it("checks the certificate against the parent's name, not the proxy's", async () => {
-    const [{ node: parent }, { env }] = [await start(files), await mockProxy(200)];
+    const { node: parent } = await start(files);
+    const { env } = await mockProxy(200);
     await (await laptop('hidden.test', parent.port, env, files)).node.joined;
     const { log } = await laptop('other.test', parent.port, env, files);
     await expect.poll(() => JSON.stringify(log.lines), { timeout: 10_000 }).toContain('does not match');
@@ -192,7 +197,8 @@ describe('a tunnel', () => {
 
 describe('a root list behind a forward proxy', () => {
   async function get(url: string, status: number | 'hangs up') {
-    const [{ env, asked }, log] = [await mockProxy(status), new RecordingLog()];
+    const { env, asked } = await mockProxy(status);
+    const log = new RecordingLog();
     const answer = await createHttpGet(new ForwardProxy({ clock: systemClock, log }, env, () => false)).get(url, 100);
     return { answer, asked, logged: log.lines.map(({ message }) => message).join() };
   }

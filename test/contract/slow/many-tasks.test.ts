@@ -100,7 +100,8 @@ test.each([
   const { results } = await queue.addMany(tasks).catch((error) => error);
   expect(results.pop()).toEqual({ id: undefined, added: false, error: expect.any(TooLarge) });
   expect(results.every(({ added }) => added)).toBe(true);
-  const [stop, worked] = [new AbortController(), []];
+  const stop = new AbortController();
+  const worked = [];
   const work = (task) => worked.push([task.id, Buffer.from(task.bytes())]) === values.length && stop.abort();
   await queue.work(work, { signal: stop.signal });
   expect(worked).toEqual(values.map((value, index) => [results[index].id, value]));

@@ -86,7 +86,8 @@ describe.each([
   ['stream', { WebSocket: false }],
 ] as const)('over a %s', (name, options) => {
   test('a mirror follows changes, answers offline, and catches up', async () => {
-    const [line, prefix] = [await lineTo(node.port), `${name}/`];
+    const line = await lineTo(node.port);
+    const prefix = `${name}/`;
     await Promise.all(['a', 'b', 'c'].map((key) => other.put(prefix + key, 'old')));
     const client = clientOf(line.url, options);
     const mirror = await mirrorOf(client, prefix);
@@ -107,8 +108,11 @@ describe.each([
   });
 
   test('a mirror is never behind what its client has seen', async () => {
-    const [client, prefix] = [clientOf(node.url, options), `seen-${name}/`];
-    const [key, earlier, outside] = [`${prefix}key`, `${prefix}earlier`, `outside-${name}`];
+    const client = clientOf(node.url, options);
+    const prefix = `seen-${name}/`;
+    const key = `${prefix}key`;
+    const earlier = `${prefix}earlier`;
+    const outside = `outside-${name}`;
     const mirror = await mirrorOf(client, prefix);
     const first = async (watched: string) => {
       for await (const _ of client.watch(watched, { existing: true })) break;
@@ -189,7 +193,8 @@ let runs = 0;
 forAll([fc.array(step, { minLength: 15 }), fc.constantFrom(600, 1580, 1e6)], { numRuns: 25 })(
   'a mirror of any size sees its own changes at once, and all others in the end',
   async (steps, maxBytes) => {
-    const [client, prefix] = [connect(node.url), `model${runs++}/`];
+    const client = connect(node.url);
+    const prefix = `model${runs++}/`;
     try {
       const mirror = client.mirror(prefix, { maxBytes });
       for (const [isOwn, change, name, value] of steps) {
@@ -229,7 +234,8 @@ test('a mirror sees a write whose answer was lost', async () => {
 });
 
 test('a node that is behind brings no old value back', async () => {
-  const [line, behind] = [await lineTo(node.port), await startTestNode()];
+  const line = await lineTo(node.port);
+  const behind = await startTestNode();
   onTestFinished(() => behind.stop());
   await Promise.all(['changed', 'added'].map((key) => other.put(`lag/${key}`, 'new')));
   await Promise.all(['changed', 'deleted'].map((key) => behind.client.put(`lag/${key}`, 'old')));
@@ -245,7 +251,8 @@ test('a node that is behind brings no old value back', async () => {
 });
 
 test.each(['get', 'keys', 'watch'] as const)('a mirror gets what `%s` has shown on another node', async (way) => {
-  const [behind, prefix] = [await startTestNode(), `ahead-${way}/`];
+  const behind = await startTestNode();
+  const prefix = `ahead-${way}/`;
   onTestFinished(() => behind.stop());
   await Promise.all([behind.client.put(`${prefix}gone`, 'old'), other.put(`${prefix}new`, 'new')]);
   let isClient = false;
@@ -275,7 +282,8 @@ test('an outdated mirror asks the cluster once its client is back', async () => 
 });
 
 test('catching up takes few quorum reads, and they find what the node lacks', async () => {
-  const [line, behind] = [await lineTo(node.port), await startTestNode()];
+  const line = await lineTo(node.port);
+  const behind = await startTestNode();
   onTestFinished(() => behind.stop());
   const write = (client: Repram, kind: string, value: string) =>
     Promise.all(Array.from({ length: 100 }, (_, at) => client.put(`bulk/${kind}${at}`, value)));
@@ -303,7 +311,8 @@ test('catching up takes few quorum reads, and they find what the node lacks', as
 });
 
 test('many newer changes hide no lag of the node that a mirror returns to', async () => {
-  const [line, behind] = [await lineTo(node.port), await startTestNode()];
+  const line = await lineTo(node.port);
+  const behind = await startTestNode();
   onTestFinished(() => behind.stop());
   const each = (change: (at: number) => Promise<unknown>) =>
     Promise.all(Array.from({ length: 20 }, (_, at) => change(at)));
@@ -334,7 +343,8 @@ test('many newer changes hide no lag of the node that a mirror returns to', asyn
 });
 
 test("a mirror's watch reports each change once the copy has it, also after an outage", async () => {
-  const [line, secret] = [await lineTo(node.port), createSecret()];
+  const line = await lineTo(node.port);
+  const secret = createSecret();
   const writer = clientOf(node.url, { secret });
   await writer.put('events/a', 'first');
   const mirror = clientOf(line.url, { secret }).mirror('events/');
@@ -366,7 +376,8 @@ test("a mirror's watch reports each change once the copy has it, also after an o
 test("a slow loop gets each key's last change, and a watch ends at once", async () => {
   const client = clientOf();
   await client.put('slow/old', 'x');
-  const [mirror, stop] = [await mirrorOf(client, 'slow/'), new AbortController()];
+  const mirror = await mirrorOf(client, 'slow/');
+  const stop = new AbortController();
   const changes = mirror.watch(undefined, { signal: stop.signal });
   const first = changes.next();
   await client.put('slow/a', 0);
@@ -375,7 +386,8 @@ test("a slow loop gets each key's last change, and a watch ends at once", async 
   await client.delete('slow/brief');
   const { version } = await client.put('slow/a', 3);
   expect((await changes.next()).value).toMatchObject({ key: 'slow/a', version });
-  const [returned, closed] = [mirror.watch(), mirror.watch()];
+  const returned = mirror.watch();
+  const closed = mirror.watch();
   const ends = [changes.next(), returned.next(), closed.next()];
   stop.abort();
   await Promise.all([ends[0], returned.return()]);
@@ -490,7 +502,8 @@ test('a mirror decrypts like its client', async () => {
 
 test.each(['up', 'down'] as const)('a mirror follows the changes of its token while the line is %s', async (state) => {
   const directory = await mkdtemp(join(tmpdir(), 'mirror-'));
-  const [clientTokensFile, token] = [join(directory, 'tokens'), 'the-token-of-the-laptop'];
+  const clientTokensFile = join(directory, 'tokens');
+  const token = 'the-token-of-the-laptop';
   const save = async (line: string) => {
     await writeFile(join(directory, 'new'), `the-token-of-someone-else other read\n${line}\n`);
     await rename(join(directory, 'new'), clientTokensFile);
@@ -499,7 +512,8 @@ test.each(['up', 'down'] as const)('a mirror follows the changes of its token wh
   const secured = await startTestNode({ clientTokensFile });
   onTestFinished(() => secured.stop().then(() => rm(directory, { recursive: true })));
   await Promise.all(['a', 'b', 'c'].map((key) => secured.client.put(key, 'x')));
-  const [line, direct] = [await lineTo(secured.port), clientOf(secured.url, { token })];
+  const line = await lineTo(secured.port);
+  const direct = clientOf(secured.url, { token });
   const mirror = await mirrorOf(clientOf(line.url, { token }), '');
   expect(await mirror.keys()).toEqual(['a', 'b']);
   await expect(mirror.get('c')).rejects.toMatchObject({ code: 'out_of_scope' });
@@ -527,7 +541,8 @@ test('bad arguments and closed mirrors throw', async () => {
   expect(() => client.mirror(['a'] as never)).toThrow('must be a prefix string');
   expect(() => client.mirror('a', { maxBytes: '1MB' as never })).toThrow('must be a whole number');
   expect(() => client.mirror('a', { limit: 1 } as never)).toThrow('valid options are maxBytes');
-  const [first, second] = [client.mirror('a'), client.mirror('b')];
+  const first = client.mirror('a');
+  const second = client.mirror('b');
   expect(() => first.watch('a', { since: 1 } as never)).toThrow('valid options are existing');
   const ready = first.ready();
   first.close();

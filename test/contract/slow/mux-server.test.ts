@@ -56,7 +56,9 @@ describe('the mux server', () => {
   let port: number;
 
   beforeEach(async () => {
-    [metrics, log, server] = [new ReadableMetrics(), new RecordingLog(), new HttpServer()];
+    metrics = new ReadableMetrics();
+    log = new RecordingLog();
+    server = new HttpServer();
     Object.assign(refuse, { upgrade: undefined, peer: undefined });
     draining = false;
     answer = (body) => ({ status: 200, headers: { 'content-type': 'application/json' }, body });
@@ -109,7 +111,8 @@ describe('the mux server', () => {
   });
 
   it('drops a late answer whose connection has closed', async () => {
-    const [{ ws, answers, closed }, other] = [await connect(port), await connect(port)];
+    const { ws, answers, closed } = await connect(port);
+    const other = await connect(port);
     ws.send(encodeFrames([{ ...post(1), status: QUESTION }]));
     ws.close();
     await closed;

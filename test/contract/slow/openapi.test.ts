@@ -201,7 +201,8 @@ describe('responses match the description for', () => {
   });
 
   test('queues', async () => {
-    const [task, lease] = [{ id: 'a' }, { lease_id: 'x'.repeat(16) }];
+    const task = { id: 'a' };
+    const lease = { lease_id: 'x'.repeat(16) };
     const both = { ...task, ...lease };
     for (const status of [201, 200]) await call('addTask', status, { ...task, max_attempts: '1' }, 'text');
     await call('addTask', 413, task, 'x'.repeat(70_000));
@@ -214,7 +215,8 @@ describe('responses match the description for', () => {
   });
 
   test('results, errors and cancellations', async () => {
-    const [task, lease] = [{ id: 'b' }, { lease_id: 'y'.repeat(16) }];
+    const task = { id: 'b' };
+    const lease = { lease_id: 'y'.repeat(16) };
     const both = { ...task, ...lease };
     await call('addTask', 201, { ...task, result_ttl: '1m', time_limit: '1m' });
     await call('takeTask', 200, lease);
@@ -358,7 +360,8 @@ describe('responses match the description for', () => {
     const clusterOf = async ({ port }: RunningNode) => json(await api.call(port, 'getStatus', 200))['cluster_id'];
     const merge = ({ port }: { readonly port: number }, status: number) =>
       api.call(left.port, 'mergeClusters', status, { with: { with: `127.0.0.1:${port}` } });
-    const [ours, theirs] = [await clusterOf(left), await clusterOf(right)];
+    const ours = await clusterOf(left);
+    const theirs = await clusterOf(right);
     expect(ours).not.toBe(theirs);
 
     await api.call(left.port, 'mergeClusters', 400);

@@ -45,8 +45,10 @@ test("a volunteer passes commands on to a root, which asks for the roots' admin 
   const atRoot = clientOf(roots[0], TOKEN);
   await expect.poll(() => atRoot.next()).toMatchObject({ ok: true, detail: 'all 3 roots are ready' });
   expect((await atRoot.status({ verbose: true })).no_root_list).toBeUndefined();
-  const [volunteer, other] = [await start('v1'), await start('v2')];
-  const [stranger, owner] = [clientOf(volunteer), clientOf(volunteer, TOKEN)];
+  const volunteer = await start('v1');
+  const other = await start('v2');
+  const stranger = clientOf(volunteer);
+  const owner = clientOf(volunteer, TOKEN);
   await Promise.all([volunteer.ready, other.ready]);
 
   const marks = async (client: ApiClient) => (await client.nodes()).map(({ id, root }) => (root ? `${id} root` : id));

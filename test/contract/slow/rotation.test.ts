@@ -131,7 +131,8 @@ test('a three-step rolling change of the cluster secret locks out no node and fa
     if (++round !== 2) return;
     // By now, no node signs with the old secret. An operator must wait for this before removing that secret.
     const [node] = nodes as [RunningNode];
-    const [byNew, byOld] = [await verified(node, 1), await verified(node, 2)];
+    const byNew = await verified(node, 1);
+    const byOld = await verified(node, 2);
     await expect.poll(() => verified(node, 1)).toBeGreaterThan(byNew + 20);
     expect(await verified(node, 2)).toBe(byOld);
   });

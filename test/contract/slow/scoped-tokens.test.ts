@@ -119,7 +119,8 @@ describe('every call', () => {
   async function walk(kind: 'keys' | 'queues', call: (holder: Holder, name: string) => Promise<Answer>) {
     for (const holder of ['team', kind] as const) {
       expect([200, 201, 404, 409, 412]).toContain((await call(holder, 'ours:1')).status);
-      const [existing, missing] = [await call(holder, 'rivalteam'), await call(holder, 'missing')];
+      const existing = await call(holder, 'rivalteam');
+      const missing = await call(holder, 'missing');
       expect(existing).toEqual({ status: 403, text: expect.stringMatching(/^$|ours:/) });
       expect(missing).toEqual(existing);
     }

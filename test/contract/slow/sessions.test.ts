@@ -211,7 +211,8 @@ test('an internal error in one quorum read does not affect other calls', async (
 
 test('each call counts against the rate limit, and a stopping node closes sessions gracefully', async () => {
   const node = await startTestNode({ rateLimit: 10 });
-  const [busy, idle] = [await openSession(node.port), await openSession(node.port)];
+  const busy = await openSession(node.port);
+  const idle = await openSession(node.port);
   busy.ws.send(encodeCalls(Array.from({ length: 30 }, (_, id) => [id, { operation: PUT, key: 'k', body: 'x' }])));
   await waitUntil(() => busy.answers.size === 30);
   const statuses = [...busy.answers.values()].map(({ status, ttl }) => (status === 429 ? `429 in ${ttl} s` : status));
@@ -256,5 +257,6 @@ test('a stopping node does not wait for writes that failed with an internal erro
 
 /** Waits until two consecutive reads return the same number. */
 async function waitUntilSteady(read: () => Promise<number>): Promise<void> {
-  for (let [last, next] = [Number.NaN, await read()]; next !== last; [last, next] = [next, await read()]);
+  let last = Number.NaN;
+  for (let next = await read(); next !== last; next = await read()) last = next;
 }

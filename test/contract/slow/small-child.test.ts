@@ -39,7 +39,8 @@ test('a stream gets a gap when the parent changes, and then goes on', async () =
   };
   await put(members[0], 'n/1', 'x');
   expect(await nextChange()).toBe('n/1');
-  const [waited, parent] = [get(child, 'n/2', '?wait=1m'), await parentOf(child)];
+  const waited = get(child, 'n/2', '?wait=1m');
+  const parent = await parentOf(child);
   await members.find(({ nodeId }) => nodeId === parent).stop();
   expect((await reader.next()).kind).toBe('gap');
   await put(child, 'n/2', 'y');

@@ -185,7 +185,8 @@ test('the server stops reading from a pipelining client until its responses are 
     return { request, expectation: request, unknownExpectation: request };
   });
   const client = await RawConnection.open(port);
-  const [one, count] = [requestText('GET', '/'), 10_000];
+  const one = requestText('GET', '/');
+  const count = 10_000;
   client.send(one.repeat(count));
   await expect.poll(() => begun[0]?.req.socket.isPaused()).toBe(true);
   expect(begun[0]?.req.socket.bytesRead).toBeLessThan((one.length * count) / 2);
@@ -220,7 +221,8 @@ describe('a node whose clients do not read', () => {
 describe('a response', () => {
   /** Starts a server with a virtual clock that responds with `size` bytes, and a client that doesn't read them. */
   async function serve(size: number) {
-    const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
+    const clock = new VirtualClock();
+    const metrics = new ReadableMetrics();
     const unread = new UnreadAnswers({ clock, metrics }, { trustProxy: false });
     const answers = new AnswerWriter({ clock }, unread);
     const value = Buffer.alloc(size);

@@ -47,7 +47,8 @@ test('a node that is too old gets no take and no increment', async () => {
 });
 
 test('with several URLs, the client uses another node and warns once', async () => {
-  const [node, onWarning] = [await startTestNode(), vi.fn()];
+  const node = await startTestNode();
+  const onWarning = vi.fn();
   onTestFinished(() => node.stop());
   await node.client.put('k', 'new');
   await fetch(`${old.url}/v1/data/k`, { method: 'PUT', body: 'old' });

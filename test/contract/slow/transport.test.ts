@@ -353,7 +353,8 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   it('never sends a request that timed out in the queue', async () => {
     await earnAllConnections(world);
     world.behave('silent');
-    const [underWay, queued] = [putMany(LANE_CONNECTIONS.bulk, 400), putMany(4, 100)];
+    const underWay = putMany(LANE_CONNECTIONS.bulk, 400);
+    const queued = putMany(4, 100);
     expect(await kindsOf(queued)).toEqual(['timeout', 'timeout', 'timeout', 'timeout']);
     await world.passing(underWay);
     world.behave({ status: 200 });

@@ -366,7 +366,8 @@ function retyped(kind: LinkCodec, frame: Frame, type: string): string | Uint8Arr
   if (typeof sent === 'string') return sent.replace(`{"type":"${frame.type}"`, `{"type":"${type}"`);
   const head = (name: string): Buffer =>
     Buffer.concat([Buffer.from([0xa3, 0x61, 0x74]), Buffer.from(encodeCbor(name))]);
-  const [from, to] = [head(frame.type), head(type)];
+  const from = head(frame.type);
+  const to = head(type);
   expect(Buffer.from(sent.subarray(0, from.byteLength))).toEqual(from);
   return Buffer.concat([to, sent.subarray(from.byteLength)]);
 }

@@ -10,7 +10,8 @@ import { startTestNode } from '../support/test-node.js';
 import { get, TreeNodes } from '../support/tree-nodes.js';
 
 /** The maximum is below a day, so that a lock or a lease can exceed it too. */
-const [MIN, MAX] = [300, 43_200];
+const MIN = 300;
+const MAX = 43_200;
 
 let node: RunningNode;
 beforeAll(async () => {

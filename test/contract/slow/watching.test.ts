@@ -88,7 +88,8 @@ describe('a waiting request', () => {
   );
 
   test('is redirected if the node is replaced, and gets a 503 if the node stops', async () => {
-    const [moving, leaving] = [await startScriptedNode(), await startScriptedNode()];
+    const moving = await startScriptedNode();
+    const leaving = await startScriptedNode();
     onTestFinished(() => moving.stop());
     onTestFinished(() => leaving.stop());
     const moved = ask(moving.port, 'GET', '/v1/data/k?wait=5m');

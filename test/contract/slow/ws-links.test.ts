@@ -12,7 +12,10 @@ import { type LinkEvents, listenTo, type WsWorld, wsWorld } from '../support/lin
 import { exchange, RawConnection, statusOf } from '../support/raw-connection.js';
 
 const OFFER = `Sec-WebSocket-Protocol: ${CBOR_SUBPROTOCOL}`;
-const [TEXT, BINARY, CLOSING, PING] = [1, 2, 8, 9];
+const TEXT = 1;
+const BINARY = 2;
+const CLOSING = 8;
+const PING = 9;
 
 let world: WsWorld;
 let port: number;

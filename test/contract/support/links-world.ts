@@ -83,7 +83,8 @@ export async function wsWorld(
   host = '127.0.0.1',
   started = Promise.resolve(),
 ): Promise<WsWorld> {
-  const [metrics, log] = [new ReadableMetrics(), new RecordingLog()];
+  const metrics = new ReadableMetrics();
+  const log = new RecordingLog();
   const links = new WsLinks({ log, metrics, budgets: { ...FULL_BUDGETS, ...budgets } });
   const accepted: Link[] = [];
   let reception: Reception = 'accepts';
@@ -168,10 +169,8 @@ export async function simLinksWorld(): Promise<LinksWorld> {
   const clock = new VirtualClock();
   const network = new Network({ clock, rng: new SeededRng(1) }, {});
   const links = new SimLinks({ clock, network, rng: new SeededRng(2) });
-  const [address, mute] = [
-    { host: 'peer.test', port: 8080 },
-    { host: 'mute.test', port: 8080 },
-  ];
+  const address = { host: 'peer.test', port: 8080 };
+  const mute = { host: 'mute.test', port: 8080 };
   const here = network.machineAt({ host: 'here.test', port: 8080 });
   const there = network.machineAt(address);
   const process = new SimProcess(clock, () => undefined);

@@ -11,7 +11,8 @@ beforeEach(() => {
 afterEach(() => tree.stop());
 
 test('only a public node without seeds says that it joins nothing', async () => {
-  const [lone, joiner] = [new RecordingLog(), new RecordingLog()];
+  const lone = new RecordingLog();
+  const joiner = new RecordingLog();
   const { port } = await tree.start({ network: 'public' }, lone);
   await tree.start({ network: 'public', peers: [{ host: '127.0.0.1', port }] }, joiner);
   const hint = expect.stringMatching(/joins nothing.*--peers/);

@@ -3,7 +3,8 @@ import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
 
 let node: RunningNode;
-let [former, current] = ['', ''];
+let former = '';
+let current = '';
 beforeAll(async () => {
   node = await startTestNode();
   former = (await node.client.put('k', 'one')).version;

@@ -62,8 +62,11 @@ describe.each(['member', 'child'])('a %s that has missed changes', (name) => {
   let serial = 0;
 
   async function fallBehind() {
-    const [node, prefix] = [readers[name], `${name}-${serial++}:`];
-    const [added, changed, deleted] = [`${prefix}added`, `${prefix}changed`, `${prefix}deleted`];
+    const node = readers[name];
+    const prefix = `${name}-${serial++}:`;
+    const added = `${prefix}added`;
+    const changed = `${prefix}changed`;
+    const deleted = `${prefix}deleted`;
     for (const key of [changed, deleted]) {
       await put(writer, key, 'old');
       for (const each of [node, other]) await holds(each, key, 'old');
@@ -140,7 +143,8 @@ describe.each(['member', 'child'])('a %s that has missed changes', (name) => {
   });
 
   test('returns a change that it missed while a wait ran out', async () => {
-    const [node, key] = [readers[name], `${name}:missed`];
+    const node = readers[name];
+    const key = `${name}:missed`;
     await freeze(node);
     const reads = vi.spyOn(Calls.prototype, 'read');
     onTestFinished(() => reads.mockRestore());
@@ -238,7 +242,8 @@ test.each([
   ['an overload', 'small', { kind: 'overloaded' } as const],
 ])('the fast lane and the router give the same answer for %s', async (_name, key, failure) => {
   await put(writer, 'small', 'x');
-  const [laneServed, read] = [watchLane(), vi.spyOn(Calls.prototype, 'read')];
+  const laneServed = watchLane();
+  const read = vi.spyOn(Calls.prototype, 'read');
   onTestFinished(() => read.mockRestore());
   if (failure) read.mockResolvedValue(failure);
   const answerTo = async (query: string, headers: string[]) => {

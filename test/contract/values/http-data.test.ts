@@ -39,7 +39,8 @@ describe('a value', () => {
 
   test('returns only its headers for HEAD', async () => {
     await put('headed', 'value');
-    const [full, head] = [await get('headed'), await ask(node.port, 'HEAD', '/v1/data/headed')];
+    const full = await get('headed');
+    const head = await ask(node.port, 'HEAD', '/v1/data/headed');
     const comparable = ({ headers }: typeof full) => ({ ...headers, date: '', 'x-remaining-ttl': '' });
     expect(head.status).toBe(200);
     expect(comparable(head)).toEqual({ ...comparable(full), 'x-value-size': '5' });
@@ -220,7 +221,9 @@ describe('100 Continue', () => {
 });
 
 describe('TTL', () => {
-  const [MIN, MAX, DEFAULT] = ['300', '34560000', '3600'];
+  const MIN = '300';
+  const MAX = '34560000';
+  const DEFAULT = '3600';
 
   test.each([
     ['the default if none is given', '', [], DEFAULT],

@@ -74,7 +74,9 @@ describe.each([
   });
 
   test('force breaks it', async () => {
-    const [first, second, third] = [await lock(), await lock(), await lock()];
+    const first = await lock();
+    const second = await lock();
+    const third = await lock();
     expect((await send('PUT', `${first.key}?force=true`)).status).toBe(201);
     expect((await send('PUT', `${second.key}?force=true`, second.match)).status).toBe(200);
     expect((await send('DELETE', `${third.key}?force=true`)).status).toBe(200);
@@ -157,7 +159,8 @@ test('an expired lock refuses nothing', async () => {
 test('a released lock refuses nothing, even on a node that the release has not reached yet', async () => {
   const [first, ...others] = await nodes.substrates('a', 'b', 'c');
   for (let round = 0; round < 20; round++) {
-    const [key, other] = [`released-${round}`, others[round % 2]];
+    const key = `released-${round}`;
+    const other = others[round % 2];
     const lock = await first.client.claim(key);
     await expect.poll(async () => (await get(other, key)).status).toBe(200);
     await lock.release();

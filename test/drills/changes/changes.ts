@@ -27,7 +27,8 @@ export function withDataDir(stage: ChangeFixtures, number: number): Variables {
   return { REPRAM_DATA_DIR: stage.path('data', number) };
 }
 
-const [FORMER, NEXT] = ['the secret until now', 'the secret from now on'];
+const FORMER = 'the secret until now';
+const NEXT = 'the secret from now on';
 
 /** Changes that keep the cluster together throughout the rollout. */
 export const RIGHT_CHANGES: readonly ConfigChange[] = [

@@ -83,7 +83,8 @@ export class ChangeFixtures {
   }
 
   async #sign(): Promise<readonly string[]> {
-    const [secret, list] = [join(this.#folder, 'omega.key'), join(this.#folder, 'list')];
+    const secret = join(this.#folder, 'omega.key');
+    const list = join(this.#folder, 'list');
     const key = await run('omega', 'keygen', '--out', secret);
     const otherKey = await run('omega', 'keygen', '--out', `${secret}.other`);
     const nodes = endpoints(this.places);

@@ -88,7 +88,8 @@ async function peakOf(nodes: readonly DrillNode[]): Promise<number> {
     },
   );
   await delay(PEAK_WARM_UP_MS);
-  const [before, startedMs] = [count, performance.now()];
+  const before = count;
+  const startedMs = performance.now();
   await delay(PEAK_MS);
   const perSecond = ((count - before) * 1000) / (performance.now() - startedMs);
   await writer.end();

@@ -45,7 +45,8 @@ async function apart(
 
 /** Waits a random time, kills or gracefully stops the node, and starts it again. */
 async function restartSoon({ choices, progress }: FaultContext, node: DrillNode): Promise<void> {
-  const [afterMs, how] = [choices.oneOf(OUTAGES_MS), choices.oneOf(['kill', 'stop'] as const)];
+  const afterMs = choices.oneOf(OUTAGES_MS);
+  const how = choices.oneOf(['kill', 'stop'] as const);
   await delay(afterMs);
   progress(`  ${how === 'kill' ? 'killing' : 'stopping'} and restarting ${node.id}`);
   await node[how]();

@@ -104,7 +104,8 @@ export class NodeMonitor {
     const { putMs, doneMs } = this.#tasks;
     const entryBytes = ENTRY_BYTES + this.#tasks.keyOf(0).length;
     const ttlMs = 1000 * TASK_TTL_S;
-    let [least, most] = [0, OTHER_BYTES];
+    let least = 0;
+    let most = OTHER_BYTES;
     for (let task = 0; task < putMs.length; task += 1) {
       const sentMs = putMs[task] ?? 0;
       if (sentMs === 0) continue;

@@ -84,7 +84,8 @@ export class ReleaseChanges {
   async roll(former: Release, current: Release, print: Progress): Promise<void> {
     const cluster = this.#cluster;
     const { roots = [...this.#stage.places.keys()], volunteers = [] } = this.#open ?? {};
-    const [kept, rolled] = [await this.#attach(0), await this.#attach(1)];
+    const kept = await this.#attach(0);
+    const rolled = await this.#attach(1);
     const clients = await this.#newClients();
     const offset = this.#choices.between(0, 1);
     const rollTo = async (release: Release, look?: (when: string) => Promise<void>): Promise<void> => {

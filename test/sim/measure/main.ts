@@ -84,7 +84,8 @@ async function measure(args: readonly string[], options: MeasureOptions): Promis
   const results = new Results(measured, sizes);
   process.stdout.write(renderMarkdown(results, args));
   if (!checks) return EXIT_OK;
-  const [broken, missed] = [brokenBounds(results), missedTargets(results)];
+  const broken = brokenBounds(results);
+  const missed = missedTargets(results);
   for (const line of broken) process.stderr.write(`limit exceeded: ${line}\n`);
   for (const line of missed) process.stderr.write(`target missed: ${line}\n`);
   return broken.length + missed.length === 0 ? EXIT_OK : EXIT_FAILED;

@@ -143,7 +143,8 @@ function published(title: string, cell: (size: number) => string): Column {
 /** Formats the median, followed by the worst value in parentheses if it differs. */
 function typical(format: (value: number) => string): (values: Values) => string {
   return (values) => {
-    const [middle, extreme] = [format(median(values)), format(worst(values))];
+    const middle = format(median(values));
+    const extreme = format(worst(values));
     return middle === extreme ? middle : `${middle} (${extreme})`;
   };
 }

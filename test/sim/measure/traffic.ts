@@ -84,7 +84,8 @@ export const JOIN: Measurement = {
     const idle = traffic.messages - idleFrom;
     const acquaintance = new Acquaintance();
     world.observe(acquaintance);
-    const [joinedMs, joinedAt] = [world.elapsedMs, traffic.messages];
+    const joinedMs = world.elapsedMs;
+    const joinedAt = traffic.messages;
     const joiner = world.startNode({ id: 'joiner', seeds: first === undefined ? [] : [first.address] });
     const within = async (isSo: () => boolean): Promise<number> => {
       if (!(await world.runUntil(isSo, LIMIT_MS))) throw new Error('the node did not become a member');

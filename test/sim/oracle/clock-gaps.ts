@@ -27,7 +27,8 @@ export class ClockGaps {
   }
 
   received(node: SimNode, value: Value): void {
-    const [name, ms] = [nameOf(value), node.core.clock.clusterMs() - this.#world.elapsedMs];
+    const name = nameOf(value);
+    const ms = node.core.clock.clusterMs() - this.#world.elapsedMs;
     const { lowMs = ms, highMs = ms } = this.#leads.get(name) ?? {};
     this.#leads.set(name, { lowMs: Math.min(lowMs, ms), highMs: Math.max(highMs, ms) });
   }

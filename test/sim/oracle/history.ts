@@ -108,7 +108,8 @@ export class ClientsSeeOneOrder implements Invariant {
 
   #readOf(read: ReadOperation): Operation {
     const { host, value, atMs, answeredMs = atMs } = read;
-    const [node, instance] = [host.id, this.#instanceOf(host)];
+    const node = host.id;
+    const instance = this.#instanceOf(host);
     return { kind: 'read', node, instance, key: nameOf(read), value, invokedMs: atMs, completedMs: answeredMs };
   }
 

@@ -147,7 +147,8 @@ export class AttachedToOne implements Invariant {
   }
 
   #look(node: SimNode): void {
-    const [greeted, welcomed] = [this.#tree.greeted(node), this.#tree.welcomed(node)];
+    const greeted = this.#tree.greeted(node);
+    const welcomed = this.#tree.welcomed(node);
     const isItself = ({ far }: SimLink): boolean => far !== undefined && this.#tree.hostOf(far)?.id === node.id;
     if (welcomed.some(isItself)) this.#violated(`${node.id} is attached to itself`);
     if (!node.isTransient)
@@ -242,7 +243,8 @@ export class SentDownOnce implements Invariant {
     }
     const sent = this.#sentMs.of(parent);
     const name = `${child.id} ${frame.messageId}`;
-    const [beforeMs, nowMs] = [sent.get(name), this.#world.elapsedMs];
+    const beforeMs = sent.get(name);
+    const nowMs = this.#world.elapsedMs;
     // Reinsert the entry to keep the map ordered by send time.
     sent.delete(name);
     sent.set(name, nowMs);

@@ -77,7 +77,8 @@ export const majorityCrash: Scenario = {
   summary: '3 of 5 replicas crash; writes return 202 until they are back, then 201; replicas are equal at rest',
   play: async (world, oracle) => {
     const cluster = await running(new SimCluster(world, { config: { replication: 5 } }), 5);
-    const [survivors, victims] = [cluster.seats.slice(0, 2), cluster.seats.slice(2)];
+    const survivors = cluster.seats.slice(0, 2);
+    const victims = cluster.seats.slice(2);
     await expectStatus(world, cluster.seats, 201, 'before the crash');
     for (const { node } of victims) if (node !== undefined) world.kill(node);
     await expectStatus(world, survivors, 202, 'right after the crash');

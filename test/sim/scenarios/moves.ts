@@ -69,7 +69,8 @@ export class Movers {
   #move(): void {
     const source = pick(this.#rng, this.nodes);
     for (let i = 0; i <= Number(chance(this.#rng, 0.3)); i++) {
-      const [asked, target] = [pick(this.#rng, this.nodes), pick(this.#rng, this.nodes)];
+      const asked = pick(this.#rng, this.nodes);
+      const target = pick(this.#rng, this.nodes);
       if (source === undefined || asked === undefined || target === undefined) continue;
       this.#world.note('fault', `asking ${asked.id} to replace ${source.id} with ${target.id}`);
       asked.process.input(() => void asked.core.migrations.begin({ source: source.id, target: target.id }));

@@ -42,7 +42,8 @@ export const isolationOfOne: Scenario = {
     '1 of 8 nodes is cut off for 2 minutes; it returns 202, the others 201; it rejoins within 35 s with complete replicas',
   play: async (world, oracle) => {
     const cluster = await running(new SimCluster(world), 8);
-    const [one, others] = [cluster.seats.slice(4, 5), cluster.seats.toSpliced(4, 1)];
+    const one = cluster.seats.slice(4, 5);
+    const others = cluster.seats.toSpliced(4, 1);
     world.network.partition([one, others].map((group) => group.map((seat) => cluster.machine(seat))));
     const isCutOff = (): boolean => cluster.nodes.every(({ id, peers }) => peers.length === (id === 'n5' ? 0 : 6));
     await reached(world, 'the isolated node is evicted everywhere', isCutOff, ALONE_MS);
@@ -85,7 +86,8 @@ function twoHalves(path: 'silent' | 'refused'): Scenario {
       const allVote = (): boolean =>
         cluster.nodes.every(({ core }) => core.cluster.listChanger.report.running.length === 6);
       await reached(world, 'all nodes vote', allVote, ONE_CLUSTER_MS);
-      const [left, right] = [cluster.seats.slice(0, 3), cluster.seats.slice(3)];
+      const left = cluster.seats.slice(0, 3);
+      const right = cluster.seats.slice(3);
       const machines = [left, right].map((half) => half.map((seat) => cluster.machine(seat)));
       world.network.partition(machines, path);
       await reached(world, 'the halves have evicted each other', () => areApart(cluster), TWO_HALVES_MS);

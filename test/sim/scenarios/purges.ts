@@ -101,7 +101,8 @@ class Fleet {
 
   /** A laptop sleeps, or works without a network. */
   takeLaptopAway(): void {
-    const [laptop, ms] = [pick(this.#rng, this.laptops), between(this.#rng, 20_000, 80_000)];
+    const laptop = pick(this.#rng, this.laptops);
+    const ms = between(this.#rng, 20_000, 80_000);
     if (laptop === undefined || this.#cutOff.has(laptop) || laptop.process.isStalled) return;
     if (chance(this.#rng, 0.7)) this.#cut(laptop, ms);
     if (!this.#cutOff.has(laptop) || chance(this.#rng, 0.5)) this.#world.stall(laptop, ms);
@@ -109,12 +110,11 @@ class Fleet {
 
   /** Returns how long the fault lasts. */
   disturbMember(): number {
-    const [world, at, ms] = [
-      this.#world,
-      wholeBetween(this.#rng, 0, this.members.length - 1),
-      between(this.#rng, 500, 25_000),
-    ];
-    const [node, other] = [this.members[at], this.members.at(at - 1)] as [SimNode, SimNode];
+    const world = this.#world;
+    const at = wholeBetween(this.#rng, 0, this.members.length - 1);
+    const ms = between(this.#rng, 500, 25_000);
+    const node = this.members[at] as SimNode;
+    const other = this.members.at(at - 1) as SimNode;
     const restart = (): void => {
       if (!node.process.hasEnded) world.kill(node);
       this.members[at] = (this.#starts[at] as () => SimNode)();
@@ -156,7 +156,8 @@ export const purges: Scenario = {
   summary: 'users write and delete several times the cap, while laptops sleep and members fail or are removed',
   isUnrestricted: true,
   play: async (world) => {
-    const [fleet, users] = [new Fleet(world), new Users(world)];
+    const fleet = new Fleet(world);
+    const users = new Users(world);
     await world.run(10_000);
     for (let faults = 0; faults < 3; faults++) {
       const endMs = world.elapsedMs + fleet.disturbMember() + 45_000;
@@ -175,7 +176,8 @@ function checkAtRest(world: World, { deleted, kept }: Users, { id, core, isTrans
   const { store, state, cluster } = core;
   if (state.now.isCache) return;
   const entryOf = (key: string): Entry | undefined => store.get(key);
-  const [returned, lost] = [deleted.find(entryOf), kept.find((key) => !entryOf(key))];
+  const returned = deleted.find(entryOf);
+  const lost = kept.find((key) => !entryOf(key));
   if (returned !== undefined) world.violated(STAYS_DELETED, `${id} has ${returned}`);
   if (lost !== undefined && store.capacity > 0) world.violated(STAYS_STORED, `${id} lacks ${lost}`);
   if (cluster.applier.purges.stamp.ms === 0 || (!isTransient && store.bytesByKind.deletions > CAP / 4))

@@ -58,7 +58,8 @@ async function expectTrueAnswers(world: World, { id, core }: SimNode): Promise<v
     if (listed !== member?.core.store.keys({}).keys.join()) world.violated(TRUE_ANSWERS, `${id} lists ${listed}`);
     const reads = Array.from({ length: KEYS }, async (_, at) => {
       const key = `default/k${at}`;
-      const [read, held] = [await lookups.find(key), member?.core.store.get(key)];
+      const read = await lookups.find(key);
+      const held = member?.core.store.get(key);
       const isSame = read.kind === 'found' && held && compareVersions(read.entry.version, held.version) === 0;
       if (held ? !isSame : read.kind !== 'absent') world.violated(TRUE_ANSWERS, `${id} reads ${key} as ${read.kind}`);
     });

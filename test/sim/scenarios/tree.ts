@@ -193,7 +193,8 @@ export const treeRough: Scenario = drawn(
  */
 function drawTree(world: World): SimCluster {
   const rng = world.fork('tree');
-  const [substrates, transients] = [wholeBetween(rng, 3, 6), wholeBetween(rng, 2, 8)];
+  const substrates = wholeBetween(rng, 3, 6);
+  const transients = wholeBetween(rng, 2, 8);
   const hasTwoEnclaves = chance(rng, 0.3);
   const isTight = !hasTwoEnclaves && chance(rng, 0.5);
   const maxChildren = isTight ? Math.ceil(transients / substrates) + wholeBetween(rng, 0, 1) : 100;
@@ -291,7 +292,8 @@ export const treeLateCount: Scenario = {
     const [first, second] = [...cluster.seats.slice(0, 1), ...cluster.add(1)];
     const parent = first?.node;
     if (first === undefined || second === undefined || parent === undefined) return;
-    const [here, there] = [cluster.machine(first), cluster.machine(second)];
+    const here = cluster.machine(first);
+    const there = cluster.machine(second);
     const delay = { kind: 'uniform', minMs: FAR_MS, maxMs: FAR_MS } as const;
     world.network.setLink(here, there, { delay });
     world.network.setLink(there, here, { delay });

@@ -57,7 +57,8 @@ export const oldStorm: Scenario = {
     await reached(world, 'current nodes list the upstream nodes', () => isKnownToOurs(world), ALL_TOGETHER_MS);
     await world.run(STORM_BEGINS_MS);
     const machines = new Set(world.nodes.map(({ machine }) => machine));
-    let [ours, theirs] = [0, 0];
+    let ours = 0;
+    let theirs = 0;
     world.observe({
       sent: ({ from }) => {
         if (machines.has(from)) ours++;

@@ -77,7 +77,8 @@ export class ZonedCluster extends SimCluster {
   /** Stores a value and takes a lock through the node. Returns a function that checks that another node has both. */
   async deposit(node: SimNode): Promise<(other: SimNode) => Promise<void>> {
     const { contenders } = this.world;
-    const [value, lock] = [this.#freshKey(), this.#freshKey()];
+    const value = this.#freshKey();
+    const lock = this.#freshKey();
     const take: Attempt = (via, onAnswer) => contenders.create(via, lock, HOUR_S, onAnswer);
     const put: Attempt = (via, onAnswer) => contenders.put(via, value, HOUR_S, onAnswer);
     const read: Attempt = (via, onAnswer) => contenders.readOnQuorum(via, value, onAnswer);

@@ -76,7 +76,8 @@ export class Addresses {
     const local = this.#outgoingIp(from);
     if (local === undefined) return undefined;
     const natIp = (): string | undefined => this.#uplinks.get(from)?.nat?.ip;
-    const [nat, to] = [natIp(), this.#ownerOf(ip, fixed)];
+    const nat = natIp();
+    const to = this.#ownerOf(ip, fixed);
     const isIntact = (): boolean => has(local) && natIp() === nat && this.#ownerOf(ip, fixed) === to;
     return { to, sourceIp: nat ?? local, isIntact };
   }

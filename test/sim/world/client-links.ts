@@ -94,7 +94,9 @@ export class ClientLinks {
   #connect(url: string, onError: (error: Error) => void): Connection {
     const { hostname, port } = new URL(url);
     const machine = this.#world.network.machineAt({ host: hostname, port: Number(port) });
-    const [world, rng, client] = [this.#world, this.#rng, this.#process];
+    const world = this.#world;
+    const rng = this.#rng;
+    const client = this.#process;
     return new Connection({ world, rng, client, machine, faults: this.faults, open: this.#open, onError });
   }
 

@@ -88,7 +88,8 @@ export class SimProcess {
     this.#state = 'running';
     this.#stalledUntilMs = 0;
     this.#resumedMs = this.#clock.monotonicMs();
-    const [timers, inputs] = [this.#dueTimers, this.#dueInputs];
+    const timers = this.#dueTimers;
+    const inputs = this.#dueInputs;
     this.#dueTimers = [];
     this.#dueInputs = [];
     for (const { run } of timers) this.#clock.setTimer(0, () => this.timer(run));

@@ -272,7 +272,8 @@ export class SimLinks {
 
   /** Opens a TCP connection, then sends the process's WebSocket upgrade request. */
   connect(link: SimLink, route: Route): void {
-    const [from, to] = [link.machine, route.to];
+    const from = link.machine;
+    const to = route.to;
     const back = (onArrival: () => void, isStill: () => boolean): void =>
       this.#packets.send({ from: to, to: from, route, bytes: 0, retryMs: SYN_RETRY_MS, isWanted: isStill, onArrival });
     this.#packets.send({

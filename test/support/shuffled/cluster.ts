@@ -96,7 +96,8 @@ export class ShuffledCluster {
       ...{ identity: IDENTITY, incarnation: 1, instance: `${id}a`, protocol: PROTOCOL, conflicts: new Map() },
       ...(isLearner && { learner: true }),
     };
-    const [clock, transport] = [new ClusterClock(this.time), new ScriptedTransport(this.time)];
+    const clock = new ClusterClock(this.time);
+    const transport = new ScriptedTransport(this.time);
     const ports = { clock, transport, metrics: new ReadableMetrics(), log: new RecordingLog(), rng: this.rng };
     const store = new MemoryStore(ports, { maxBytes: 0 });
     const options = { ...GOSSIP_DEFAULTS, ttl: { minSeconds: 1, maxSeconds: 60 } };

@@ -13,7 +13,8 @@ test.each([
   ['put', { quorum: true }, 0],
   ['put', { quorum: false }, 1],
 ] as const)('only answers of a majority keep a slow call waiting: %s %j', async (kind, result, failures) => {
-  const [patience, failed] = [new Patience(), vi.fn()];
+  const patience = new Patience();
+  const failed = vi.fn();
   patience.read((signal) => unlessAborted(new Promise(() => {}), signal)).catch(failed);
   for (let round = 0; round < 3; round++) {
     await vi.advanceTimersByTimeAsync(4000);

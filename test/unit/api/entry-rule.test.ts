@@ -5,7 +5,10 @@ import { rangeList } from '../../../src/config/address-ranges.js';
 import { originList } from '../../../src/config/origin-list.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 
-const [OWN, SEED, STRANGER, LAN] = ['203.0.113.1', '203.0.113.2', '198.51.100.7', '192.168.1.9'];
+const OWN = '203.0.113.1';
+const SEED = '203.0.113.2';
+const STRANGER = '198.51.100.7';
+const LAN = '192.168.1.9';
 const ROUTES = ['health', 'peers', 'admin', 'metrics', 'data'];
 
 const SECRET = { clusterSecrets: ['s'.repeat(32)] };

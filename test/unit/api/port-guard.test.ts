@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import { beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, type Mock, vi } from 'vitest';
 import { RefusedNode } from '../../../src/api/parts/refused-node.js';
 import { PortGuard } from '../../../src/api/routing/port-guard.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
@@ -9,12 +9,19 @@ import { VirtualClock } from '../../support/virtual-clock.js';
 
 const JOINER = { ...defaultConfig(), clusterSecrets: ['s'.repeat(32)], peers: [{ host: 'seed.example', port: 8080 }] };
 const log = { debug() {}, info() {}, warn() {}, error() {} };
-let [clock, state, guard, members, resolveName, reachability] = [];
+let clock: VirtualClock;
+let state: OwnState;
+let guard: PortGuard;
+let members: object[];
+let resolveName: Mock;
+let reachability: { isOpen: boolean };
 
 beforeEach(() => start(defaultConfig()));
 
 function start(config) {
-  [clock, state, members] = [new VirtualClock(), new OwnState(log), []];
+  clock = new VirtualClock();
+  state = new OwnState(log);
+  members = [];
   resolveName = vi.fn(async (name) => (name === 'seed.example' ? ['203.0.113.2'] : undefined));
   reachability = { isOpen: false };
   const localNetwork = { addresses: () => ['192.168.1.2'] };

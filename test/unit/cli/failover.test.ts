@@ -6,7 +6,8 @@ import { addCommands } from '../../../src/cli/all-commands.js';
 import type { CliIo } from '../../../src/cli/io.js';
 import { answer, FakeWorld, failing, jsonAnswer, run, script } from './harness.js';
 
-const [A, B] = ['http://a:8080', 'http://b:8080'];
+const A = 'http://a:8080';
+const B = 'http://b:8080';
 const env = { REPRAM_URL: 'a,b' };
 const NOTICE = `repram-node: ${A} is unavailable or slow; using ${B}\n`;
 const STATUS = { status: 'healthy', node_id: 'b', network: 'private', enclave: 'default', peers: [] };

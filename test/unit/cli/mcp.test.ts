@@ -135,7 +135,8 @@ describe('the tools', () => {
   };
 
   test('get a new note past a block with not_a_lock, and the error says so', async () => {
-    const [ask, note] = [await agentOf({ create: blocked }), { key: 'k', data: 'x', only_if_absent: true }];
+    const ask = await agentOf({ create: blocked });
+    const note = { key: 'k', data: 'x', only_if_absent: true };
     const error = expect.stringMatching(/not_a_lock: true.*blocked for 1 h/);
     expect(await ask('repram_store', note)).toMatchObject({ code: 'blocked', error });
     expect(await ask('repram_store', { ...note, not_a_lock: true })).toMatchObject({ stored: true });

@@ -103,7 +103,8 @@ describe('flags', () => {
   });
 
   test('--config and --cluster-secret-file read real files', async () => {
-    const [config, secret] = [join(directory, 'r.toml'), join(directory, 'secret')];
+    const config = join(directory, 'r.toml');
+    const secret = join(directory, 'secret');
     await writeFile(config, 'replication = 5\n');
     await writeFile(secret, 's3cret\n');
     const started = await configStartedWith({}, '--config', config, '--cluster-secret-file', secret);
@@ -223,7 +224,9 @@ describe('signals', () => {
   }
 
   async function startRunning(): Promise<Running> {
-    const [started, stopping, stopped] = [new Deferred(), new Deferred(), new Deferred()];
+    const started = new Deferred();
+    const stopping = new Deferred();
+    const stopped = new Deferred();
     const node: StoppableNode = {
       stop: () => {
         stopping.resolve();

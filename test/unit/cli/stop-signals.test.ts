@@ -5,7 +5,8 @@ import { StopSignals } from '../../../src/cli/stop-signals.js';
 test('signals within half a second count as one, for every handler', () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const [process, heard] = [new EventEmitter(), [] as string[]];
+  const process = new EventEmitter();
+  const heard = [] as string[];
   const signals = new StopSignals(process);
   signals.on('SIGINT', () => heard.push('a'));
   signals.on('SIGINT', () => heard.push('b'));

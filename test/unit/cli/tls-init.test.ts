@@ -9,7 +9,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { run } from './harness.js';
 
 /** Extended key usages from RFC 5280. */
-const [SERVER_AUTH, CLIENT_AUTH] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
+const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
+const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
 const directory = mkdtempSync(join(tmpdir(), 'tls-init-'));
 const out = join(directory, 'a folder');

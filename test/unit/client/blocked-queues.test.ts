@@ -22,7 +22,8 @@ test('a take waits only for a block that ends within its wait', async () => {
 
 test('work asks every second during a block, and reports it every 30 s', async () => {
   answerCallsWith(blocked);
-  const [onError, stop] = [vi.fn(), new AbortController()];
+  const onError = vi.fn();
+  const stop = new AbortController();
   const work = connect('a').queue('q').work(vi.fn(), { onError, signal: stop.signal });
   await vi.advanceTimersByTimeAsync(40_500);
   stop.abort();
@@ -31,7 +32,8 @@ test('work asks every second during a block, and reports it every 30 s', async (
 });
 
 test('work reports a block at once after another error', async () => {
-  const [onError, stop] = [vi.fn(), new AbortController()];
+  const onError = vi.fn();
+  const stop = new AbortController();
   answerCallsWith(() => (onError.mock.calls.length > 0 ? blocked() : new Response('full', { status: 507 })));
   const work = connect('a').queue('q').work(vi.fn(), { onError, signal: stop.signal });
   await vi.advanceTimersByTimeAsync(25_000);

@@ -77,7 +77,8 @@ test('a long queue of writes outlasts the timeout while it moves, but not if it 
 
 test('an aborted or invalid write leaves the queue without holding up the rest', async () => {
   answerWith(after(10));
-  const [repram, stop] = [connect('a'), new AbortController()];
+  const repram = connect('a');
+  const stop = new AbortController();
   const values = [
     repram.put('k', 1),
     repram.put('k', 2, { signal: stop.signal }),

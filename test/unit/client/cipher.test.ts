@@ -10,7 +10,8 @@ import { secretsFrom, secretsIn } from '../../../src/client/secrets.js';
 import { forAll } from '../../support/property.js';
 
 const VECTORS = JSON.parse(readFileSync('test/compat/encrypted-values-v1.json', 'utf8'));
-const [A, B] = [createSecret(), createSecret()];
+const A = createSecret();
+const B = createSecret();
 
 const bytesOf = (hex) => new Uint8Array(Buffer.from(hex, 'hex'));
 

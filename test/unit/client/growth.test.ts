@@ -18,7 +18,8 @@ test.each([
 ])('a call sorts its 300 URLs only when their order has changed: %s', async (_, value) => {
   answerWith(({ host }) => (value && host.startsWith('n299:') ? new Response(value) : unreached()));
   const repram = connect(hostsOf(300));
-  const [avoid, sort] = [vi.spyOn(Nodes.prototype, 'avoid'), vi.spyOn(Array.prototype, 'sort')];
+  const avoid = vi.spyOn(Nodes.prototype, 'avoid');
+  const sort = vi.spyOn(Array.prototype, 'sort');
   onTestFinished(() => void vi.restoreAllMocks());
   const read = repram.get('k').catch(() => undefined);
   await vi.advanceTimersByTimeAsync(30_000);
@@ -34,7 +35,8 @@ test.each([
   const headers = { 'x-repram-cluster-id': 'one', 'x-repram-enclave': 'e' };
   answerWith(({ host, ms }) => (ms >= upMs || host.startsWith('n0:') ? new Response('x', { headers }) : unreached()));
   const repram = connect(hostsOf(60));
-  const [add, accepts] = [vi.spyOn(Set.prototype, 'add'), vi.spyOn(OwnCluster.prototype, 'accepts')];
+  const add = vi.spyOn(Set.prototype, 'add');
+  const accepts = vi.spyOn(OwnCluster.prototype, 'accepts');
   onTestFinished(() => void vi.restoreAllMocks());
   await Promise.all([repram.get('k'), vi.advanceTimersByTimeAsync(2000)]);
   const comparisons = add.mock.calls.filter(([id]) => id === 'one').length + accepts.mock.calls.length;
@@ -43,7 +45,9 @@ test.each([
 });
 
 test('a watch goes round 300 failing URLs in order, without a look at each for every attempt', async () => {
-  const [urls, { signal }, tried] = [hostsOf(300), new AbortController(), [] as string[]];
+  const urls = hostsOf(300);
+  const { signal } = new AbortController();
+  const tried = [] as string[];
   let looks = 0;
   const counted = new Proxy(urls, { get: (_, at) => ++looks && Reflect.get(urls, at) });
   const order = new WatchNodes({ urls: counted } as unknown as Nodes);
@@ -81,7 +85,8 @@ test("a mirror's copy lists its keys in the nodes' order, also after deletes", (
 test("a mirror's copy finds a prefix without looking at the other keys", () => {
   const copy = copyOf(KEYS);
   const startsWith = vi.spyOn(String.prototype, 'startsWith');
-  const [keys, looks] = [copy.keys('a0/'), startsWith.mock.calls.length];
+  const keys = copy.keys('a0/');
+  const looks = startsWith.mock.calls.length;
   startsWith.mockRestore();
   expect([keys, looks]).toEqual([['a0/'], 2]);
 });

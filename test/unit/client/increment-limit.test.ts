@@ -6,7 +6,9 @@ import { Slots } from '../../../src/client/slots.js';
 async function widths(durations) {
   vi.useFakeTimers({ toFake: ['performance'] });
   onTestFinished(() => void vi.useRealTimers());
-  const [open, seen, slots] = [[], [], new Slots(MIN_INCREMENTS)];
+  const open = [];
+  const seen = [];
+  const slots = new Slots(MIN_INCREMENTS);
   const nodes = { timeoutMs: 60_000, ask: () => new Promise((resolve) => open.push(resolve)) };
   for (let call = 0; call < 2000; call++) void increment(nodes, slots, undefined, 'n', {}, false);
   const bytes = new TextEncoder().encode('{"counted":true,"value":1,"expires_in":5}');

@@ -34,7 +34,8 @@ test('wait fails over to another node when the connection drops', async () => {
   });
   await vi.advanceTimersByTimeAsync(20_000);
   expect((await waiting).text()).toBe('late');
-  const [first, wait] = [READ, '/v1/data/k?current=true&wait=20s&failover=true'];
+  const first = READ;
+  const wait = '/v1/data/k?current=true&wait=20s&failover=true';
   expect(paths()).toEqual([`a ${first}`, `a ${wait}`, `a ${wait}`, `b ${wait}`, `b ${wait}`]);
 });
 
@@ -157,7 +158,8 @@ async function collect(changes: AsyncIterable<Change>, into: string[]): Promise<
 }
 
 test('watch resumes on the same node, and compares keys after a gap or a failover', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   let streams = 0;
   answerWith((call) => {
@@ -184,7 +186,8 @@ test('watch resumes on the same node, and compares keys after a gap or a failove
 });
 
 test('watch fails over from a stream without heartbeats, and exits quietly on abort', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', { existing: true, signal: abort.signal }), seen);
   answerWith((call) => {
     if (call.path.startsWith('/v1/keys')) return Response.json({ keys: [value('there', '"1"', 50)] });
@@ -211,7 +214,8 @@ test('watch leaves a node that hangs within 2 s', async () => {
 });
 
 test.each([true, false])('watch reports keys that vanished during a failover (existing: %s)', async (existing) => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', { existing, signal: abort.signal }), seen);
   const keys = [value('brief', '"1"', 97), value('gone', '"2"', 50), value('lagging', '"3"', 50)];
   const first = (call: FetchCall) => {
@@ -238,7 +242,8 @@ test.each([true, false])('watch reports keys that vanished during a failover (ex
 });
 
 test('watch reports a deletion although its node stalled during the first listing', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   answerAllWith((call) => {
     const { host, path, ms } = call;
@@ -265,7 +270,8 @@ test('watch fails over if a poll over a session times out', async () => {
     send() {}
     close() {}
   }
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b'], { WebSocket: SilentSocket as never }).watch('', abort), seen);
   answerWith((call) =>
     call.path.startsWith('/v1/keys') ? Response.json({ keys: [value('k', '"1"')] }) : stream(call, [hello(1)], 'stays'),
@@ -277,7 +283,8 @@ test('watch fails over if a poll over a session times out', async () => {
 });
 
 test('watch does not take a key that an upstream node lacks for deleted', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   answerWith((call) => {
     const { host, path, ms } = call;
@@ -295,7 +302,8 @@ test('watch does not take a key that an upstream node lacks for deleted', async 
 });
 
 test('watch reports a write that its first listing includes, and a missed delete among 12,000 keys', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   answerWith((call) => {
     const isFirst = call.host === 'a:8080';
@@ -338,7 +346,8 @@ test.each([
 });
 
 test('watch stays with a node that is cut off while the better node refuses it', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   answerWith((call) => {
     if (call.path === '/readyz') return new Response('ready');
@@ -389,7 +398,8 @@ test.each([
 );
 
 test('watch polls upstream nodes every two seconds, and detects rewritten keys', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect('a').watch('', abort), seen);
   answerWith(({ method, path, ms }) => {
     if (path.startsWith('/v1/watch')) return notFound();
@@ -430,7 +440,8 @@ test('a signal closes the connection of a watch that nobody reads', async () => 
 test('watch reports keys with unescaped Unicode line breaks', async () => {
   const key = 'a\u2028b\u2029data: c\x85';
   answerWith((call) => quietNode(call, [written(2, key, '"1"')]));
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect('a').watch('', abort), seen);
   await vi.advanceTimersByTimeAsync(100);
   abort.abort();
@@ -445,7 +456,8 @@ test.each([429, 503])('watch waits out a %i at its start, even if another node i
     if (call.host === 'b:8080') return unreached();
     return call.ms < 6000 ? busy(status) : quietNode(call, [written(2, 'k', '"1"')]);
   });
-  const [seen, abort] = [[] as string[], new AbortController()];
+  const seen = [] as string[];
+  const abort = new AbortController();
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   await vi.advanceTimersByTimeAsync(6000);
   abort.abort();
@@ -462,7 +474,8 @@ test('watch throws Busy if the node stays busy for the whole timeout', async () 
 });
 
 test("calls reject with the signal's reason on abort", async () => {
-  const [repram, abort] = [connect('a'), new AbortController()];
+  const repram = connect('a');
+  const abort = new AbortController();
   answerWith(hang);
   const { signal } = abort;
   const calls = [repram.put('k', 'v', { signal }), repram.keep('k', 'v', { signal }), repram.wait('k', { signal })];

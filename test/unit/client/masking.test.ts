@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import { Masking } from '../../../src/client/masking.js';
 
 function isMasked(socket) {
-  const [masking, mask] = [new Masking(), new Uint8Array(16).fill(1)];
+  const masking = new Masking();
+  const mask = new Uint8Array(16).fill(1);
   masking.decide(socket);
   masking.generate(mask);
   return mask.some(Boolean);

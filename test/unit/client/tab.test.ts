@@ -37,7 +37,8 @@ afterEach(() => {
 });
 
 test('a renewal is on time in a hidden tab, unless it was cancelled', async () => {
-  const [renew, cancelled] = [vi.fn(), vi.fn()];
+  const renew = vi.fn();
+  const cancelled = vi.fn();
   laterOn(stopwatch(), 10_000, renew);
   laterOn(stopwatch(), 10_000, cancelled)();
   await vi.advanceTimersByTimeAsync(10_000);
@@ -66,7 +67,8 @@ test('an interval starts a new chain after each round in a hidden tab', async ()
 
 test('a timer that came due in a frozen page runs once, as soon as the page resumes', async () => {
   let ageMs = 0;
-  const [due, notDue] = [vi.fn(), vi.fn()];
+  const due = vi.fn();
+  const notDue = vi.fn();
   laterOn(() => ageMs, 1000, due);
   laterOn(() => ageMs, 9000, notDue);
   ageMs = 5000;

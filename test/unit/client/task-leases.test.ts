@@ -80,7 +80,9 @@ test.each([
   ['are interrupted', 'after', (stop: AbortSignal) => stop.throwIfAborted()],
 ])('a worker whose node hangs stops within one timeout if its tasks %s %s the stop', async (_, when, end) => {
   answerWith(() => Response.json(longTask(String(asked.length))));
-  const [stop, onError, onEnd] = [new AbortController(), vi.fn(), vi.fn()];
+  const stop = new AbortController();
+  const onError = vi.fn();
+  const onEnd = vi.fn();
   const run = vi.fn(() => after(5000, {}).then(() => end(stop.signal)));
   const client = connect('http://a');
   void client
@@ -107,7 +109,8 @@ test('work outlasts an outage, even if the only node that answers has no queues'
   const old = (path: string) =>
     path === '/v1/health' ? Response.json({}) : new Response('Not found', { status: 404 });
   answerWith(({ host, path }) => (host === 'old' ? old(path) : unreached()));
-  const [stop, onError] = [new AbortController(), vi.fn()];
+  const stop = new AbortController();
+  const onError = vi.fn();
   const working = connect('http://old,http://new')
     .queue('jobs')
     .work(() => stop.abort(), { signal: stop.signal, onError });

@@ -45,7 +45,8 @@ test.each([504, 200])('after a %i without results, tasks are repeated singly und
 });
 
 test.each([503, 504])('addMany repeats its tasks in order after a %i, however long that takes', async (status) => {
-  const [values, added] = [Array.from({ length: 20 }, (_, at) => `${at}`), []];
+  const values = Array.from({ length: 20 }, (_, at) => `${at}`);
+  const added = [];
   answerWith(async (call) => {
     if (isList(call)) return results(...values.map(() => status));
     if (singles().length === 1) return refusal(504);

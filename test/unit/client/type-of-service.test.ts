@@ -7,7 +7,8 @@ test('fetch survives a socket that refuses its type of service, as on macOS with
   const set = vi.fn(() => {
     throw new Error('setTypeOfService EINVAL');
   });
-  const [socket, older] = [{ setTypeOfService: set as (value: number) => unknown }, {}];
+  const socket = { setTypeOfService: set as (value: number) => unknown };
+  const older = {};
   for (const each of [socket, older]) channel('undici:client:connected').publish({ socket: each });
   expect(socket.setTypeOfService(8)).toBe(socket);
   expect(set).toHaveBeenCalledExactlyOnceWith(8);

@@ -165,7 +165,8 @@ describe.each(
 });
 
 test('keep repeats an unconfirmed first write, warns once, and leaves nothing behind if it is aborted', async () => {
-  const [onWarning, abort] = [vi.fn(), new AbortController()];
+  const onWarning = vi.fn();
+  const abort = new AbortController();
   answerWith(unconfirmed);
   const stateAfter = follow(connect('a', { onWarning }).keep('k', 'x', { signal: abort.signal }));
   expect([await stateAfter(20_000), onWarning.mock.calls.length]).toEqual(['waiting', 0]);
@@ -235,7 +236,8 @@ describe('a claim that ends while the nodes are stalled', () => {
     ['it tries once', { wait: 0 }, expect.stringContaining('OutcomeUnknown')],
     ['it is aborted', {}, 'enough'],
   ])('frees its lock when they are back, if %s', async (_, options, end) => {
-    const [node, abort] = [stallAfterWrite(), new AbortController()];
+    const node = stallAfterWrite();
+    const abort = new AbortController();
     const stateAfter = follow(connect('a').claim('lock', { ttl: 300, signal: abort.signal, ...options }));
     await stateAfter(100);
     if (end === 'enough') abort.abort(end);
@@ -246,7 +248,8 @@ describe('a claim that ends while the nodes are stalled', () => {
   });
 
   test('frees its lock before close() resolves', async () => {
-    const [node, client] = [stallAfterWrite(), connect('a')];
+    const node = stallAfterWrite();
+    const client = connect('a');
     const textAfterClose = client.claim('lock', { ttl: 300, wait: 0 }).catch(async () => {
       await client.close();
       return node.text;
@@ -260,7 +263,8 @@ describe('a claim that ends while the nodes are stalled', () => {
 
   test.each(['the TTL has passed', 'the client is closed'])('stops trying once %s', async (why) => {
     stallAfterWrite();
-    const [client, isClosed] = [connect('a'), why.endsWith('closed')];
+    const client = connect('a');
+    const isClosed = why.endsWith('closed');
     const stateAfter = follow(client.claim('lock', { ttl: isClosed ? 3000 : 15, wait: 0 }));
     await stateAfter(70_000);
     if (isClosed) await client.close();
@@ -353,7 +357,8 @@ describe('while the peers of its node are frozen', () => {
   test('a take that has given up releases its task once the peers are back', async () => {
     holdFirst(refuse);
     await follow(connect('a').queue('q').take({ wait: 1 }))(25_000);
-    const [leaseId, refused] = [/lease_id=[\w-]+/.exec(asked.map(({ path }) => path).join())?.[0], releases().length];
+    const leaseId = /lease_id=[\w-]+/.exec(asked.map(({ path }) => path).join())?.[0];
+    const refused = releases().length;
     answerWith(ready);
     await vi.advanceTimersByTimeAsync(60_000);
     expect(releases().slice(refused)).toMatchObject([{ path: `/v1/queues/q/release?${leaseId}` }]);
@@ -482,7 +487,8 @@ test('a wait without a deadline fails if it cannot start within the timeout', as
 
 test('many waits share their pings, and an idle client sends nothing', async () => {
   skipClusterChoice();
-  const [client, abort] = [connect(['a', 'b']), new AbortController()];
+  const client = connect(['a', 'b']);
+  const abort = new AbortController();
   onTestFinished(() => client.close());
   answerWith(empty);
   for (let i = 0; i < 20; i++) follow(client.wait(`k${i}`, { signal: abort.signal }));

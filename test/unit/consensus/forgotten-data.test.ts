@@ -21,7 +21,8 @@ function voting() {
     return { store, registers: new Registers({ ...ports, store }, {}) };
   });
   const write = (text, { accepting = [], storing = [], earlyMs = 0 }) => {
-    const [version, expiresAtMs] = [clock.version('writer'), clock.nowMs() + 3_600_000];
+    const version = clock.version('writer');
+    const expiresAtMs = clock.nowMs() + 3_600_000;
     const times = { ttlSeconds: 3600, holdSeconds: 0, expiresAtMs, untilMs: expiresAtMs };
     const decided = { version, former: [], ...times, bytes: Buffer.from(text) };
     for (const { registers } of accepting) registers.take({ kind: 'accept', key, ballot: version, decided });

@@ -26,7 +26,8 @@ describe.each(
       if (performance.now() >= endMs) return new Response(null, { status: 404 });
       return new Response('{}', { status: path === '/v1/health' ? 200 : 503, headers: CUT_OFF });
     });
-    const [tool, ended] = [TOOLS[name], vi.fn()];
+    const tool = TOOLS[name];
+    const ended = vi.fn();
     const context = { notes: createClient('a'), signal: new AbortController().signal };
     run({ name, tool, args: tool.check(args), context }).then(ended, ({ code }) => ended(code));
     return (ms: number) => vi.advanceTimersByTimeAsync(ms).then(() => ended.mock.lastCall?.[0]);
@@ -73,7 +74,9 @@ test.each([
 
 test('a slow read gets its whole patience from the start of an outage', async () => {
   answerWith(({ path }) => new Response('{}', { status: path === '/v1/health' ? 200 : 503, headers: CUT_OFF }));
-  const [contact, tool, ended] = [{ ...member, outage: undefined } as Contact, TOOLS['repram_exists'], vi.fn()];
+  const contact = { ...member, outage: undefined } as Contact;
+  const tool = TOOLS['repram_exists'];
+  const ended = vi.fn();
   const context = { notes: createClient('a'), signal: new AbortController().signal };
   runOnNode(contact, { name: 'repram_exists', tool, args: tool.check({ key: 'k' }), context }).catch(ended);
   await vi.advanceTimersByTimeAsync(5000);

@@ -13,7 +13,9 @@ test("an offline listing keeps to the token's scope, and leaves other prefixes t
 });
 
 test('an offline watch lists the keys once, and then reports only new keys within its prefix and scope', async () => {
-  const [storedKeys, stop, ended] = [vi.fn(() => ['ada/in/1']), vi.fn(), new AbortController()];
+  const storedKeys = vi.fn(() => ['ada/in/1']);
+  const stop = vi.fn();
+  const ended = new AbortController();
   const observeKeys = vi.fn<Contact['observeKeys']>(() => stop);
   const context = { scope: { keys: ['ada/in/'], queues: [] } } as unknown as ToolContext;
   const watch = new OwnCopy({ storedKeys, observeKeys } as unknown as Contact, context).watch('ada/', ended);

@@ -232,7 +232,8 @@ describe('a note in parts', () => {
     const note = { text: 'a'.repeat(200_000), version: '"1"' as string | undefined, expiresIn: 600 };
     const getInfo = async () => note.version && { version: note.version, expiresIn: note.expiresIn };
     const getEntry = vi.fn(async (key: string) => {
-      const [info, bytes] = [await getInfo(), Buffer.from(note.text)];
+      const info = await getInfo();
+      const bytes = Buffer.from(note.text);
       return info && { key, ...info, size: bytes.length, bytes: () => bytes };
     });
     const notes = { getInfo, getEntry };
@@ -245,13 +246,15 @@ describe('a note in parts', () => {
     for (let offset = 0; offset !== undefined; note.expiresIn--) {
       const part = await read(offset);
       expect(part.remaining_ttl_seconds).toBe(note.expiresIn);
-      [text, offset] = [text + part.data, part.next_offset];
+      text = text + part.data;
+      offset = part.next_offset;
     }
     expect([text === note.text, getEntry.mock.calls.length]).toEqual([true, 1]);
   });
 
   test('is never outdated, and never comes from another client', async () => {
-    const [{ note, read }, other] = [clientWithLongNote(), clientWithLongNote()];
+    const { note, read } = clientWithLongNote();
+    const other = clientWithLongNote();
     const { next_offset: offset } = await read(0);
     other.note.text = 'o'.repeat(200_000);
     expect((await other.read(offset)).data).toMatch(/^o/);

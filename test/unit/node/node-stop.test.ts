@@ -31,7 +31,8 @@ describe('stopping a node', () => {
   });
 
   it("counts the only node's values as lost after a drain, but not after a plain stop", async () => {
-    const [stopped, drained] = [startStop(), startStop()];
+    const stopped = startStop();
+    const drained = startStop();
     const all = [stopped.stop.begin(), drained.stop.begin(() => undefined)];
     for (const { end } of [stopped, drained]) end({ values: 3, hadOthers: false });
     await Promise.all(all);

@@ -9,7 +9,8 @@ import { nextNode } from '../../../src/operations/rollout.js';
 import { zoneReport } from '../../../src/operations/zones.js';
 import { stepsOf } from '../../support/steps.js';
 
-const [SMALL, LARGE] = [60, 240];
+const SMALL = 60;
+const LARGE = 240;
 /** Linear work grows four times, and quadratic work up to 16 times. */
 const MOST_GROWTH = 5;
 

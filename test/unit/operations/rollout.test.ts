@@ -141,7 +141,9 @@ describe('voters', () => {
       three().map((each, at) => ({ ...each, answer: { ...each.answer, ...(views[at] && { voters: views[at] }) } })),
       [],
     );
-  const [all, two, one] = [view(IDS), view(['a', 'b']), view(['a'], { seats: 1 })];
+  const all = view(IDS);
+  const two = view(['a', 'b']);
+  const one = view(['a'], { seats: 1 });
 
   test.each([
     ['the voter list still has its previous process', [two, two, { ...two, canVote: false }]],

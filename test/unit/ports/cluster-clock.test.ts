@@ -18,7 +18,8 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
 
 /** Two nodes whose wall clocks differ by `apartMs`. */
 function pair(apartMs: number) {
-  const [here, there] = [new VirtualClock(), new VirtualClock(VIRTUAL_START_MS + apartMs)];
+  const here = new VirtualClock();
+  const there = new VirtualClock(VIRTUAL_START_MS + apartMs);
   return {
     here: new ClusterClock(here),
     there: new ClusterClock(there),
@@ -138,7 +139,8 @@ describe('times from nodes without authority', () => {
 
   it('restamps its own deletions, even if they are only a little ahead', () => {
     const { here, there } = pair(ABSORBED_MS - 1);
-    const [own, other] = [there.version(`${DELETED}process`), there.version(`${DELETED}other`)];
+    const own = there.version(`${DELETED}process`);
+    const other = there.version(`${DELETED}other`);
     const ms = here.clusterMs();
     const restamp = there.setBack(ms, { id: 'there', instance: 'process' });
     expect([restamp?.(own), restamp?.(other)]).toEqual([{ ...own, ms }, other]);

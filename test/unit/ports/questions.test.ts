@@ -16,7 +16,8 @@ describe('Questions', () => {
 
   it('match answers in any order, and ignore unknown and repeated ids', async () => {
     const { questions } = create();
-    const [a, b] = [questions.open(100, 'a'), questions.open(100, 'b')];
+    const a = questions.open(100, 'a');
+    const b = questions.open(100, 'b');
     questions.settle(99, 'unknown');
     questions.settle(b.id, 'for b');
     questions.fail(b.id, new Error('too late'));

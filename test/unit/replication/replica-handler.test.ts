@@ -49,7 +49,8 @@ describe('ReplicaHandler', () => {
   });
 
   it('names the version that has replaced its copy, and still returns the copy for quorum reads', () => {
-    const [old, newer] = [entry(nowMs() - 1), entry(nowMs())];
+    const old = entry(nowMs() - 1);
+    const newer = entry(nowMs());
     bench.store.put(old);
     bench.cluster.repair.missedWrites.outdate(newer);
     const read = () => ask({ op: 'read', key: 'k' });
@@ -118,7 +119,8 @@ describe('ReplicaHandler', () => {
   });
 
   it('drops values older than a reported expired version, but keeps that version itself', () => {
-    const [older, held] = [entry(nowMs() - 5000, { key: 'older' }), entry(nowMs() - 2000, { key: 'held' })];
+    const older = entry(nowMs() - 5000, { key: 'older' });
+    const held = entry(nowMs() - 2000, { key: 'held' });
     for (const each of [older, held]) bench.store.put(each);
     const expired = ['older', 'held'].map((key) => ({ key, version: held.version, expiresAtMs: nowMs() - 1000 }));
     expect(ask({ op: 'give', entries: [], expired })).toMatchObject({ answer: { taken: 0 } });
@@ -268,7 +270,8 @@ it('a leaf stays sorted as it grows and shrinks through overwrites and expiry', 
   const replica = new Replica(new VirtualClock());
   const inOrder = (): readonly string[] => [...replica.store.inventory.after(0, '')].map(({ key }) => key);
   const keys = keysOfLeafZero(2 * MAX_UNORDERED);
-  const [short, long] = [keys.slice(MAX_UNORDERED / 4), keys.slice(0, MAX_UNORDERED / 4)];
+  const short = keys.slice(MAX_UNORDERED / 4);
+  const long = keys.slice(0, MAX_UNORDERED / 4);
   for (const key of keys) {
     replica.put(key, { text: 'first', ttlSeconds: 60 });
     if (long.includes(key)) replica.put(key, { text: 'second', agoMs: 4000 });

@@ -13,7 +13,8 @@ import { VirtualClock } from '../../support/virtual-clock.js';
 const UNIT = 1000;
 
 function open(caps: Partial<StorageCaps> = {}) {
-  const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
+  const clock = new VirtualClock();
+  const metrics = new ReadableMetrics();
   const ports = { clock, metrics, log: new RecordingLog() };
   const store = new MemoryStore(ports, { maxBytes: 100 * UNIT, hasFairShare: () => true, ...caps });
   const sizeOf = (key: string, bytes = UNIT): number => bytes - footprint(key.length, 0);
@@ -132,7 +133,8 @@ const STEP = fc.record({
 
 forAll([fc.array(STEP, { size: 'medium' })])('charges stay within what is stored and what was asked for', (steps) => {
   const shares = new FairShare(new ReadableMetrics());
-  const [sizes, asked] = [new Map<number, number>(), new Map<string, number>()];
+  const sizes = new Map<number, number>();
+  const asked = new Map<string, number>();
   const chargeOf = (slot: number, owner = shares.ownerOf(slot) ?? ''): number =>
     shares.bytesOf(owner) - shares.bytesOf(owner, slot);
   const askedBy = (owner: string | undefined, slot: number): number => asked.get(`${owner}${slot}`) ?? 0;

@@ -77,7 +77,8 @@ describe('leaf digests', () => {
   it('are returned in the order of the requested branches', () => {
     put('key');
     const branch = Math.floor(leafOf('key') / LEAVES_PER_BRANCH);
-    const [alone, empty] = [store.inventory.leaves([branch]), store.inventory.leaves([(branch + 1) % BRANCHES])];
+    const alone = store.inventory.leaves([branch]);
+    const empty = store.inventory.leaves([(branch + 1) % BRANCHES]);
     expect(hex(store.inventory.leaves([branch, (branch + 1) % BRANCHES]))).toBe(hex(alone) + hex(empty));
     expect(hex(store.inventory.leaves([(branch + 1) % BRANCHES, branch]))).toBe(hex(empty) + hex(alone));
   });

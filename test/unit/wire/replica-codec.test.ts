@@ -151,7 +151,8 @@ describe('replica codec', () => {
     const sent = entry(NOW_MS);
     const { version, ttlSeconds, expiresAtMs } = sent;
     const decided = { version, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs };
-    const [afterTransit, onArrival] = [{ expiresAtMs: expiresAtMs + 4800 }, { expiresAtMs: expiresAtMs + 5000 }];
+    const afterTransit = { expiresAtMs: expiresAtMs + 4800 };
+    const onArrival = { expiresAtMs: expiresAtMs + 5000 };
     const present = { ...sent, tag: '"a"' };
     for (const [reply, expected] of [
       [

@@ -27,7 +27,8 @@ export const halvesRemoved: Scenario = {
     await expectOneCluster(cluster.nodes, id);
     const all = stage.places.map((_, number) => cluster.node(number));
     const size = Math.floor((all.length - 1) / 2);
-    const [minority, majority] = [all.slice(0, size), all.slice(size)];
+    const minority = all.slice(0, size);
+    const majority = all.slice(size);
 
     // Take the minority out of the load balancer, because it may answer 202 until it has removed the unreachable nodes.
     await Promise.all(minority.map((node) => cluster.turnAway(node)));

@@ -54,7 +54,8 @@ async function splitOnce(
   progress: Progress,
 ): Promise<HalvesRun> {
   const middle = cluster.nodes.length / 2;
-  const [left, right] = [cluster.nodes.slice(0, middle), cluster.nodes.slice(middle)];
+  const left = cluster.nodes.slice(0, middle);
+  const right = cluster.nodes.slice(middle);
   const histories = new TwoHistories(left, right);
   const rounds = Math.max(1, Math.round((cutMs / 1000) * rate));
   await concurrently(rounds, READ_WIDTH, (round) => histories.prepare(round));

@@ -25,7 +25,8 @@ export const jobs: Drill = {
       await faults.untilRecovered();
       const clients = urls.map((_, first) => clientOf(urls, first));
       const errors = new CallErrors();
-      const [counters, queue] = [new CounterLoad(errors), new QueueLoad(urls, errors)];
+      const counters = new CounterLoad(errors);
+      const queue = new QueueLoad(urls, errors);
       const stop = new AbortController();
       await Promise.all([
         counters.run(clients, stop.signal),

@@ -144,7 +144,8 @@ async function healOnce(
 }
 
 async function reportOf(managers: Managers, manager: Manager): Promise<string> {
-  const [plan, places = []] = [await managers.planBy(manager), await managers.placesBy(manager)];
+  const plan = await managers.planBy(manager);
+  const places = (await managers.placesBy(manager)) ?? [];
   const slots = places.map((place) => `${place.node_id ?? place.logical_id} ${place.state}`);
   return `${manager.nodeId}: ${plan?.detail ?? 'no answer'}; slots: ${slots.join(', ')}`;
 }

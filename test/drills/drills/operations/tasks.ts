@@ -78,7 +78,8 @@ async function work(
   const hire = () => workers.push(new Worker(workers.length, faults.nodes, count, beliefs));
   while (workers.length < WORKERS) hire();
   const over = new AbortController();
-  let [before, inVain] = [0, 0];
+  let before = 0;
+  let inVain = 0;
   const disturbances = disturb(faults, network, over.signal, (number) => {
     const { size } = beliefs.done;
     progress(`${size} of ${count} tasks done after ${number} disturbances`);

@@ -13,7 +13,9 @@ const START_MS = 3000;
 
 async function play(world: World): Promise<void> {
   const estate = new Estate(world);
-  const [users, roles, rng] = [new Users(estate), new Roles(estate), world.fork('plan')];
+  const users = new Users(estate);
+  const roles = new Roles(estate);
+  const rng = world.fork('plan');
   const verdict = new Verdict(estate, roles);
   const settle = async (): Promise<void> => {
     await beginIfSeedsAreGone(estate);

@@ -52,7 +52,8 @@ class CheckUp {
 
   /** Returns true if all nodes are healthy. */
   async #look(): Promise<boolean> {
-    const [healthy, others]: [SimNode[], SimNode[]] = [[], []];
+    const healthy: SimNode[] = [];
+    const others: SimNode[] = [];
     for (const node of shuffled(this.#rng, this.#world.nodes)) {
       ((await this.#isHealthy(node)) ? healthy : others).push(node);
     }
@@ -90,7 +91,8 @@ class CheckUp {
 
   /** Loses any number of members for good, short of all. New nodes may then join, and a survivor may restart. */
   async #loseMachines(): Promise<void> {
-    const [world, rng] = [this.#world, this.#rng];
+    const world = this.#world;
+    const rng = this.#rng;
     const [survivor, ...others] = shuffled(rng, world.members) as [SimNode, ...SimNode[]];
     const lost = others.slice(0, wholeBetween(rng, 1, others.length));
     const how = pick(rng, ['kill', 'cutPower'] as const) ?? 'kill';

@@ -163,17 +163,20 @@ export class Faults {
 
   #stopAll(): void {
     const rng = this.#rng;
-    const [gapMs, downMs] = [between(rng, 50, 600), 3 * SECOND_MS + this.#durationMs() / 3];
+    const gapMs = between(rng, 50, 600);
+    const downMs = 3 * SECOND_MS + this.#durationMs() / 3;
     for (const [at, server] of shuffled(rng, this.#fleet.wanted).entries())
       this.#after(at * gapMs, () => this.#bounce(server, 'stop', downMs));
   }
 
   /** Restarts a node so that the list changes, and ends one or more processes in the middle of a change. */
   #interruptChange(): void {
-    const [fleet, rng] = [this.#fleet, this.#rng];
+    const fleet = this.#fleet;
+    const rng = this.#rng;
     atNextStep(fleet, this.#lists, rng, (server) => {
       this.#after(0, () => {
-        const [how, downMs] = [pick(rng, ['stop', ...ENDINGS] as const), this.#durationMs() / 3];
+        const how = pick(rng, ['stop', ...ENDINGS] as const);
+        const downMs = this.#durationMs() / 3;
         for (const each of new Set([server, ...(chance(rng, 0.4) ? this.#group() : [])]))
           this.#bounce(each, how, downMs);
       });
@@ -186,7 +189,8 @@ export class Faults {
    * Freezes or cuts off a group, often most voters, for longer than the nodes' timeouts. One node may restart there.
    */
   #stayAway(): void {
-    const [fleet, rng] = [this.#fleet, this.#rng];
+    const fleet = this.#fleet;
+    const rng = this.#rng;
     const voters = shuffled(rng, pick(rng, this.#lists.current)?.voters ?? []).map(({ id }) => fleet.server(id));
     const group = chance(rng, 0.7) ? voters.slice(0, majorityOf(voters.length)) : this.#group();
     const ms = between(rng, 45 * SECOND_MS, this.#plan.stormMs);
@@ -199,7 +203,8 @@ export class Faults {
 
   /** Adds a new machine, and switches an old one off at once or later. */
   #replace(): void {
-    const [fleet, rng] = [this.#fleet, this.#rng];
+    const fleet = this.#fleet;
+    const rng = this.#rng;
     const old = pick(rng, fleet.wanted);
     if (old === undefined || fleet.members.length >= this.#plan.maxNodes + SPARE_MACHINES) return;
     const added = fleet.add(old.home);
@@ -259,7 +264,8 @@ export class Faults {
   #cutSomeLinks(): void {
     const servers = shuffled(this.#rng, this.#fleet.servers);
     const size = (): number => wholeBetween(this.#rng, 1, Math.max(1, Math.floor((servers.length - 1) / 2)));
-    const [left, right] = [servers.slice(0, size()), servers.slice(-size())];
+    const left = servers.slice(0, size());
+    const right = servers.slice(-size());
     const isAcross = (a: Server, b: Server): boolean => left.includes(a) && right.includes(b);
     const what = `partial cut between ${idsOf(left)} and ${idsOf(right)}`;
     this.#cut(what, (from, to) => isAcross(from, to) || isAcross(to, from), this.#durationMs());
@@ -274,7 +280,8 @@ export class Faults {
   #degrade(): void {
     const rng = this.#rng;
     const group = this.#group();
-    const [maxMs, loss] = [wholeBetween(rng, 10, 200), pick(rng, [0, 0.02, 0.1]) ?? 0];
+    const maxMs = wholeBetween(rng, 10, 200);
+    const loss = pick(rng, [0, 0.02, 0.1]) ?? 0;
     this.#breakLinks(
       `bad network at ${idsOf(group)}: up to ${maxMs} ms, ${100 * loss} % loss`,
       (from, to) => group.includes(from) || group.includes(to),
@@ -302,7 +309,8 @@ export class Faults {
 
   /** Adds nodes. They may have a slow link at first. */
   #grow(): void {
-    const [fleet, rng] = [this.#fleet, this.#rng];
+    const fleet = this.#fleet;
+    const rng = this.#rng;
     const home = pick(rng, fleet.wanted)?.home ?? 0;
     const count = Math.min(wholeBetween(rng, 1, 3), this.#plan.maxNodes - fleet.members.length);
     if (count <= 0) return this.#rejoin();
@@ -343,7 +351,8 @@ export class Faults {
 
   /** Removes the nodes that one node can't reach. If it reaches all, removes a random node, which may crash first. */
   #remove(force: boolean): void {
-    const [fleet, rng] = [this.#fleet, this.#rng];
+    const fleet = this.#fleet;
+    const rng = this.#rng;
     const node = this.#operated();
     if (node === undefined) return;
     const { home } = fleet.server(node.id);

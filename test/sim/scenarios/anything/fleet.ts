@@ -95,7 +95,8 @@ export class Fleet {
     const disk = this.#plan.hasDisks ? new SimDisk() : undefined;
     if (disk !== undefined) disk.syncMs = between(this.#rng, 1, 15);
     const id = `${isTransient ? 't' : 'nm'[home]}${number}`;
-    const [machine, site] = [this.world.network.machineAt(address), wholeBetween(this.#rng, 1, SITES)];
+    const machine = this.world.network.machineAt(address);
+    const site = wholeBetween(this.#rng, 1, SITES);
     const server = { id, address, machine, home, site, disk, isTransient, node: undefined, isRetired: false };
     this.servers.push(server);
     this.applyLinks();

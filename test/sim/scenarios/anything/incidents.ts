@@ -67,7 +67,8 @@ export class Incidents {
 
   /** The last signal may arrive in the middle of a list change that the earlier signals caused. */
   async #stopAll(voters: readonly Server[]): Promise<Check> {
-    const [fleet, rng] = [this.#fleet, this.#rng];
+    const fleet = this.#fleet;
+    const rng = this.#rng;
     // Slow disks stretch the steps of a change.
     if (chance(rng, 0.5)) for (const { disk } of voters.slice(0, -1)) if (disk) disk.syncMs = between(rng, 50, 150);
     const running = new Set(voters);
@@ -104,7 +105,8 @@ export class Incidents {
   /** The last voter grants a lock. The nodes return at each other's addresses, and that voter returns late. */
   async #scaleToZero(voters: readonly Server[]): Promise<Check> {
     const fleet = this.#fleet;
-    const [others, last] = [voters.slice(0, -1), voters.slice(-1)];
+    const others = voters.slice(0, -1);
+    const last = voters.slice(-1);
     const lockThrough = (servers: readonly Server[]): Promise<void> => {
       for (const node of nodesOf(servers)) fleet.world.contenders.create(node, 'default/last-lock', LONG_TTL_S);
       return this.#wait(1, 2);
@@ -145,7 +147,8 @@ export class Incidents {
     fleet.breakLinks({ affects: (a, b) => group.includes(a) !== group.includes(b), conditions: { path: 'silent' } });
     if (isFrozen) for (const node of nodesOf(group)) fleet.pause(node);
     await this.#wait(40, 55);
-    const [{ contenders }, key] = [fleet.world, 'default/without-voters'];
+    const { contenders } = fleet.world;
+    const key = 'default/without-voters';
     const [writer] = nodesOf(fleet.members.filter((server) => !group.includes(server)));
     if (writer !== undefined) contenders.put(writer, key, LONG_TTL_S);
     await this.#wait(1, 5);

@@ -47,7 +47,8 @@ class Probe {
   /** Tries the missing calls on fresh keys, unless earlier calls are still waiting for an answer. */
   attempt(key: string): void {
     if (this.#pending > 0) return;
-    const [{ contenders }, node] = [this.#fleet.world, this.#node];
+    const { contenders } = this.#fleet.world;
+    const node = this.#node;
     const read = (): void => contenders.readOnQuorum(node, `${key}-plain`, this.#expect('quorum read'));
     if (this.missing.has('PUT')) contenders.put(node, `${key}-plain`, PROBE_TTL_S, this.#expect('PUT'));
     if (this.missing.has('quorum read')) read();

@@ -108,7 +108,8 @@ export class Sides {
   /** A node takes its cluster's values into a merge only if it reaches a majority of its voters. */
   #followHome(node: SimNode, list: KnownList): void {
     const fleet = this.#fleet;
-    const [ms, before] = [fleet.world.elapsedMs, this.#lastLists.get(node.id)];
+    const ms = fleet.world.elapsedMs;
+    const before = this.#lastLists.get(node.id);
     const own = this.#homeAt(node.id, ms);
     const home = this.#homeOfEra.get(list.era) ?? own;
     this.#homeOfEra.set(list.era, home);
@@ -135,7 +136,8 @@ export class Sides {
       side.hasBegun = true;
       this.#ofEra.set(era, side);
     }
-    const [before, after] = [this.#sideOf(node), this.#ofEra.get(era) ?? this.#first];
+    const before = this.#sideOf(node);
+    const after = this.#ofEra.get(era) ?? this.#first;
     if (this.#eraOf.get(node) === era) return;
     if (this.#eraOf.has(node) && before !== after)
       for (const side of [before, after]) side.metMs ??= this.#fleet.world.elapsedMs;

@@ -21,7 +21,8 @@ export function stepOf(request: ReplicaRequest): Step | undefined {
  */
 export function atNextStep(fleet: Fleet, lists: Lists, rng: Rng, act: (server: Server) => void): void {
   const wanted = pick(rng, STEPS);
-  const [isSender, delayMs] = [chance(rng, 0.5), chance(rng, 0.5) ? 0 : between(rng, 0, STEP_MS)];
+  const isSender = chance(rng, 0.5);
+  const delayMs = chance(rng, 0.5) ? 0 : between(rng, 0, STEP_MS);
   let left = wholeBetween(rng, 1, 2);
   const reach = (step: Step | undefined, id: string): void => {
     if (step !== wanted || --left !== 0) return;

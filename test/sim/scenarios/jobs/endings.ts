@@ -24,7 +24,9 @@ export class Endings {
 
   async #race(): Promise<void> {
     const callers = this.#callers;
-    const [id, leaseId, sinceMs] = [callers.newId(), callers.newId(), callers.world.elapsedMs];
+    const id = callers.newId();
+    const leaseId = callers.newId();
+    const sinceMs = callers.world.elapsedMs;
     const name = { queue: queue + id, id };
     const task = { requestId: id, data: Buffer.alloc(0), ttlSeconds: 1, delayMs: 0, maxAttempts: 2, resultSeconds: 60 };
     if ((await callers.call({ kind: 'add', ...name, ...task })).outcome.kind !== 'added') return;

@@ -63,7 +63,8 @@ export class Working {
 
   async add(bytes: number, node?: SimNode): Promise<void> {
     const { rng, world } = this.#callers;
-    const [id, sentMs] = [this.#callers.newId(), world.elapsedMs];
+    const id = this.#callers.newId();
+    const sentMs = world.elapsedMs;
     const requestId = chance(rng, 0.3) ? this.#callers.newId() : id;
     const task = { id, requestId, data: Buffer.from(id.padEnd(bytes)), ttlSeconds: 3600, maxAttempts };
     const call = { kind: 'add', queue, ...task, delayMs: chance(rng, 0.2) ? 1500 : 0 } as const;

@@ -157,7 +157,8 @@ export class Inventions {
   }
 
   tombstone(): Tombstone {
-    const [node, removedAtMs] = [this.subject(), this.time()];
+    const node = this.subject();
+    const removedAtMs = this.time();
     return {
       ...{ id: node.id, incarnation: this.incarnationOf(node), by: this.subject().id },
       ...{ removedAtMs, expiresAtMs: removedAtMs + DAY_MS, leftMs: DAY_MS },

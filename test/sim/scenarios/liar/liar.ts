@@ -123,7 +123,8 @@ export class Liar implements SimHost {
   /** Joins a root under another root's id and leaves again, so that the first root spreads the goodbye as its own news. */
   #leaveAsRoot(node: SimNode): void {
     const lie = this.#lie;
-    const [from, incarnation] = [lie.root().id, lie.nowMs + DAY_MS];
+    const from = lie.root().id;
+    const incarnation = lie.nowMs + DAY_MS;
     const nodeInfo = { ...lie.own, id: from, extension: { incarnation, instance: 'bad0', protocol: PROTOCOL } };
     const send = (message: Message): void => {
       this.#note(node, message);
@@ -170,7 +171,9 @@ export class Liar implements SimHost {
   }
 
   async #attach(parent: SimNode): Promise<void> {
-    const [lie, clock, { links }] = [this.#lie, this.#clock, this.#network.world];
+    const lie = this.#lie;
+    const clock = this.#clock;
+    const { links } = this.#network.world;
     const dialer = new SimDialer({ links, machine: this.machine, process: this.process, clock });
     const outcome = await dialer.dial(parent.address, 1000, new AbortController().signal);
     if (outcome.kind !== 'open') return;
@@ -230,7 +233,8 @@ export class Liar implements SimHost {
     const lie = this.#lie;
     const decoded = decodeReplicaRequest(body, lie.root().core.clock);
     if (!decoded.ok || !lie.uses('responses')) return undefined;
-    const [reply, from] = [REPLIES[decoded.request.op](lie), lie.sender()];
+    const reply = REPLIES[decoded.request.op](lie);
+    const from = lie.sender();
     const answer = {
       ...reply,
       from: from.id,

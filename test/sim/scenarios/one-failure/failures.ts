@@ -33,7 +33,8 @@ const crash: Failure['strike'] = async (stage, victim, ms) => {
 
 const crashLoop: Failure['strike'] = async (stage, victim, ms) => {
   const { world, rng } = stage;
-  const [upMs, downMs] = [between(rng, 200, 3000), between(rng, 100, 2000)];
+  const upMs = between(rng, 200, 3000);
+  const downMs = between(rng, 100, 2000);
   await crash(stage, victim, downMs);
   for (const endMs = world.elapsedMs + ms; world.elapsedMs < endMs; stage.fleet.cluster.start(victim)) {
     await world.run(upMs);
@@ -55,7 +56,8 @@ const freeze: Failure['strike'] = async (stage, victim, ms) => {
 
 const freezeLoop: Failure['strike'] = async (stage, victim, ms) => {
   const { world, rng } = stage;
-  const [runMs, pauseMs] = [between(rng, 100, 2000), between(rng, 1000, 12_000)];
+  const runMs = between(rng, 100, 2000);
+  const pauseMs = between(rng, 1000, 12_000);
   await missDeletions(stage, victim);
   const end = runInBursts(world, nodeOf(victim), runMs, () => pauseMs);
   await world.run(ms);

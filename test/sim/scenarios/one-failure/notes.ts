@@ -91,7 +91,8 @@ export class Notes {
   /** Returns whether the write was confirmed, or `undefined` if the call threw. */
   put(user: User, note: Note, { bytes = 0, isLocal = false, mustArrive = false } = {}): Promise<boolean | undefined> {
     return this.#writing(note, async () => {
-      const [value, { client }] = [user.newValue(), user];
+      const value = user.newValue();
+      const { client } = user;
       const seat = user.onlySeat;
       const former = seat && note.storedOn(seat);
       const newTo = former === ABSENT || note.contents.get(former ?? '')?.newTo ? seat : undefined;
@@ -109,7 +110,8 @@ export class Notes {
   /** Returns whether the call deleted a value, or `undefined` if it threw. */
   delete(user: User, note: Note): Promise<boolean | undefined> {
     return this.#writing(note, async () => {
-      const [{ client }, former] = [user, note.contents.get(ABSENT) as Content];
+      const { client } = user;
+      const former = note.contents.get(ABSENT) as Content;
       note.contents.set(ABSENT, { untilMs: Infinity });
       const { result } = await user.call(`delete ${note.name}`, () => client.delete(note.key));
       if (result === false && former.untilMs < Infinity)
@@ -158,7 +160,8 @@ export class Notes {
 
   /** Returns what the read found, or `undefined` if it threw. */
   async read(user: User, note: Note): Promise<string | undefined> {
-    const [sinceMs, mayMiss] = [this.#freshMs(user), this.#mayMiss(user)];
+    const sinceMs = this.#freshMs(user);
+    const mayMiss = this.#mayMiss(user);
     const { result } = await this.#get(user, note, false);
     if (result === undefined || (result === ABSENT && (mayMiss || this.#mayMiss(user)))) return result;
     this.#check(note, result, sinceMs, `a plain read by ${user.name}`);
@@ -177,7 +180,8 @@ export class Notes {
 
   /** Returns false if the call threw. */
   async list(user: User): Promise<boolean> {
-    const [sinceMs, mayMiss] = [this.#freshMs(user), this.#mayMiss(user)];
+    const sinceMs = this.#freshMs(user);
+    const mayMiss = this.#mayMiss(user);
     let keys = new Set<string>();
     const { hasFailed } = await user.call('keys', async () => {
       keys = new Set(await user.client.keys(PREFIX));

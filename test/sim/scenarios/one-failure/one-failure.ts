@@ -75,7 +75,8 @@ async function playRound(stage: Stage, findings: Findings, round: Round, maySlee
   const { failure, role, length } = round;
   const { world, fleet, users, rng } = stage;
   const [minMs, maxMs] = LENGTHS_MS[length];
-  const [victim, ms] = [victimFor(stage, role), between(rng, minMs, maxMs)];
+  const victim = victimFor(stage, role);
+  const ms = between(rng, minMs, maxMs);
   findings.failure = `${failure.name} of ${victim.id} for ${(ms / 1000).toFixed(0)} s`;
   fleet.victim = victim;
   users.start(victim);

@@ -75,7 +75,8 @@ export async function offlineWork(stage: Stage, seat: Seat): Promise<() => Promi
     do await world.clock.sleep(POLL_MS);
     while (fleet.isCutOff(seat) && !isAlone(seat) && world.elapsedMs < endMs);
     if (!fleet.isCutOff(seat)) return;
-    const [once, twice] = [notes.add(`new-${seat.id}`), notes.add(`newTwice-${seat.id}`)];
+    const once = notes.add(`new-${seat.id}`);
+    const twice = notes.add(`newTwice-${seat.id}`);
     const news = [write(once), write(twice).then(() => write(twice))];
     return Promise.all([...news, write(keys.lateEdit), loseToLogout(keys.lateLogout), notes.list(users.at(seat))]);
   };

@@ -102,7 +102,9 @@ export class Users {
 
   /** Waits for the last calls, and then checks the round's histories and every connected node. */
   async stop(): Promise<void> {
-    const [world, fleet, { notes }] = [this.#world, this.#fleet, this];
+    const world = this.#world;
+    const fleet = this.#fleet;
+    const { notes } = this;
     this.#isWorking = false;
     this.#end?.();
     await finish(world, Promise.all(this.#work.splice(0)));
@@ -126,7 +128,8 @@ export class Users {
 
   /** Runs the remaining tasks. */
   async drain(): Promise<void> {
-    const [world, tasks] = [this.#world, this.#tasks];
+    const world = this.#world;
+    const tasks = this.#tasks;
     const endMs = world.elapsedMs + DRAIN_MS;
     const work = async (): Promise<void> => {
       do {

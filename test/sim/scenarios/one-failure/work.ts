@@ -42,7 +42,8 @@ export class Tasks {
   }
 
   async add(user: User): Promise<void> {
-    const [queue, kind] = [user.client.queue(QUEUE), this.#adds++ % 4];
+    const queue = user.client.queue(QUEUE);
+    const kind = this.#adds++ % 4;
     const values = kind < 2 ? [user.newValue()] : [user.newValue(), user.newValue()];
     const addMany = () =>
       queue.addMany(values.map((value) => ({ value }))).catch((error: Error) => {
@@ -63,7 +64,8 @@ export class Tasks {
       return task?.text();
     });
     if (task === undefined || value === undefined) return false;
-    const [taken, finishedMs] = [task, () => this.#finishedMs.get(value) ?? Infinity];
+    const taken = task;
+    const finishedMs = () => this.#finishedMs.get(value) ?? Infinity;
     if (finishedMs() < startMs) world.violated(PROMISES.runsOnce, `${name} takes ${value} again`);
     await user.pause(maxMs);
     const { result: isDone } = await user.call(`done ${value}`, () => taken.done());

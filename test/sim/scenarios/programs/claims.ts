@@ -10,7 +10,8 @@ const RELEASES = 3;
 export function lock(key: string): Subject & Record<'hold', Action> {
   const history = new History(key);
   const hold: Action = async (program) => {
-    const [value, wait] = [program.newValue(), pick(program.rng, [0, 0, 1])];
+    const value = program.newValue();
+    const wait = pick(program.rng, [0, 0, 1]);
     const ended = await timed(program, `${key} claim ${value}, wait ${wait}`, () =>
       program.client.claim(key, { ttl: TTL_S, wait, value }),
     );

@@ -35,7 +35,9 @@ const stallCoordinator: Fault = ({ cluster, rng }) => {
 
 /** The fault outlasts this call, so it overlaps with the next. */
 async function disturb({ cluster, programs, victim, rng }: Stage, what: string, fault: LinkFault): Promise<void> {
-  const [{ world }, machine, ms] = [cluster, cluster.machine(victim), between(rng, 300, 3000)];
+  const { world } = cluster;
+  const machine = cluster.machine(victim);
+  const ms = between(rng, 300, 3000);
   world.note('fault', `clients' ${fault.direction} are ${what} for ${ms.toFixed(0)} ms`, victim.id);
   for (const { links } of programs) {
     links.faults.set(machine, fault);
@@ -106,7 +108,8 @@ export const dropMinority: Fault = async ({ cluster, programs, victim, rng }) =>
   const rest = (chance(rng, 0.5) ? seats : members)
     .map((seat) => cluster.machine(seat))
     .filter((machine) => !machines.includes(machine));
-  const [ms, cutOffPrograms] = [between(rng, 500, 15_000), chance(rng, 0.5) ? programs : []];
+  const ms = between(rng, 500, 15_000);
+  const cutOffPrograms = chance(rng, 0.5) ? programs : [];
   const ids = minority.map(({ id }) => id);
   world.note('fault', `${ids} are cut off from peers and ${cutOffPrograms.length} programs for ${ms.toFixed(0)} ms`);
   const paths = machines.flatMap((one) => rest.flatMap((other) => [[one, other] as const, [other, one] as const]));

@@ -21,7 +21,9 @@ export const fullVoters: Scenario = {
     const small = cluster.add(2, 'default', SMALL);
     await running(cluster, 0);
     await recovered(cluster);
-    const [program, seen, missed] = [new Program(cluster, 'p1'), counter('seen'), counter('missed')];
+    const program = new Program(cluster, 'p1');
+    const seen = counter('seen');
+    const missed = counter('missed');
     program.client = program.connect(large);
     const fill = async (): Promise<void> => {
       for (const size of [2000, 100, 1])

@@ -44,7 +44,8 @@ export async function timed<Result>(
   await world.clock.sleep(0.01);
   const startMs = world.elapsedMs;
   const end = (said: string, hasFailed: boolean, result?: Result): Ended<Result> => {
-    const [text, endMs] = [`${program.name} ${name}: ${said}`, world.elapsedMs];
+    const text = `${program.name} ${name}: ${said}`;
+    const endMs = world.elapsedMs;
     world.count(hasFailed ? 'calls that threw' : 'calls that returned');
     world.note('call', `${text} after ${(endMs - startMs).toFixed(0)} ms`);
     return { text, startMs, endMs, result, hasFailed, mayBeRepeated: endMs - startMs >= QUICK_MS };

@@ -15,7 +15,8 @@ type Calls = Record<string, Promise<unknown>>;
 /** Starts a wait of each kind. Returns them, and a function that makes `other` supply what they wait for. */
 async function startWaits(own: Repram, other: Repram): Promise<[Calls, () => Promise<unknown>]> {
   const { id } = await other.queue('results').add('x');
-  const [task, claim] = [await other.queue('results').take(), await other.claim('lock')];
+  const task = await other.queue('results').take();
+  const claim = await other.claim('lock');
   const waits = {
     wait: own.wait('value'),
     claim: own.claim('lock'),
@@ -51,7 +52,8 @@ async function start(world: World): Promise<{ victim: Seat; others: Seat[]; prog
   const rng = world.fork('own node');
   const cluster = await running(new SimCluster(world, { haveDisks: true }), chance(rng, 0.65) ? 3 : 5);
   await recovered(cluster);
-  const [victim, program] = [pick(rng, cluster.seats) as Seat, new Program(cluster, 'p1')];
+  const victim = pick(rng, cluster.seats) as Seat;
+  const program = new Program(cluster, 'p1');
   return { victim, others: cluster.seats.filter((seat) => seat !== victim), program };
 }
 
@@ -65,7 +67,9 @@ async function ownNodeFails(world: World): Promise<void> {
   const { victim, others, program } = await start(world);
   // Of five nodes, the program's second choice fails too.
   const further = others.length / 2 - 1;
-  const [{ rng }, own, other] = [program, program.connect([victim, ...others]), program.connect(others.slice(further))];
+  const { rng } = program;
+  const own = program.connect([victim, ...others]);
+  const other = program.connect(others.slice(further));
   const play = async (): Promise<void> => {
     const held = await own.claim('held');
     const [waits, supply] = await startWaits(own, other);
@@ -81,7 +85,8 @@ async function ownNodeFails(world: World): Promise<void> {
 
 async function onlyNodeStalls(world: World): Promise<void> {
   const { victim, others, program } = await start(world);
-  const [{ rng }, own] = [program, program.connect([victim])];
+  const { rng } = program;
+  const own = program.connect([victim]);
   const play = async (): Promise<void> => {
     const [waits, supply] = await startWaits(own, program.connect(others));
     await world.clock.sleep(between(rng, 100, 8000));

@@ -29,7 +29,8 @@ export function session(id: string): Subject & Record<'logIn' | 'logOut', Action
     });
   };
   const visit: Action = async (program) => {
-    const [store, user] = [storeOf(program), program.newValue()];
+    const store = storeOf(program);
+    const user = program.newValue();
     const { result: found } = await read(program, store);
     if (!found) return;
     if (chance(program.rng, 0.3)) {

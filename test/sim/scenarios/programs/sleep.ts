@@ -64,7 +64,8 @@ async function play(world: World, hasOwnNode: boolean): Promise<void> {
   const own = hasOwnNode ? cluster.addTransients(1) : [];
   await cluster.startAll();
   await recovered(cluster);
-  const [laptop, truth] = [new Program(cluster, 'laptop'), new Truth(world)];
+  const laptop = new Program(cluster, 'laptop');
+  const truth = new Truth(world);
   const { rng } = laptop;
   const other = new Program(cluster, 'other').connect(members);
   // Streams aren't simulated, so watches need sessions.

@@ -24,7 +24,8 @@ export function queue(name: string, shareOfFirstId = 0.75): Subject & Record<'ad
   const queueOf = ({ client }: Program): Queue => client.queue(name, { lease: TTL_S, maxAttempts: 1000 });
   const anyTask = ({ rng }: Program): History => histories[chance(rng, shareOfFirstId) ? 0 : 1];
   const add: Action = (program) => {
-    const [history, value] = [anyTask(program), program.newValue()];
+    const history = anyTask(program);
+    const value = program.newValue();
     return history.call(
       program,
       `add ${value}`,
@@ -81,7 +82,8 @@ async function work(program: Program, jobs: Queue, histories: readonly History[]
   }
   const history = histories.find(({ key }) => key === task?.id);
   if (task === undefined || history === undefined) return;
-  const [taken, value] = [task, task.text()];
+  const taken = task;
+  const value = task.text();
   const leased = `${value}@${program.newValue()}`;
   history.add(ended, { effect: (state) => (givenBack(state) === value ? leased : undefined) });
   await program.pause(100);

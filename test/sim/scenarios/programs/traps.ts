@@ -33,7 +33,9 @@ function trap<Used extends Subject>(
     await recovered(cluster);
     const { voters = [] } = cluster.members[0]?.core.cluster.listChanger.list ?? {};
     const seats = voters.map(({ id }) => cluster.seats.find((seat) => seat.id === id)) as [Seat, ...Seat[]];
-    const [[coordinator, ...others], program, subject] = [seats, new Program(cluster, 'p1'), kind('key')];
+    const [coordinator, ...others] = seats;
+    const program = new Program(cluster, 'p1');
+    const subject = kind('key');
     program.wall.offsetMs = 0;
     program.client = program.connect(seats);
     const run: Stage['run'] = async (...actions) => {

@@ -21,7 +21,8 @@ export async function checkLatency<Result>(stage: Stage, slowDown: () => Result)
   const before = samples.filter(({ startMs, tookMs }) => startMs + tookMs < changeMs);
   const after = samples.filter(({ startMs }) => startMs >= changeMs + ADAPT_MS);
   const slowed = [...new Set(before.map(({ kind }) => kind))].flatMap((kind) => {
-    const [healthyMs, slowMs] = [worstMs(before, kind, 0.5), worstMs(after, kind, 0.5)];
+    const healthyMs = worstMs(before, kind, 0.5);
+    const slowMs = worstMs(after, kind, 0.5);
     const text = `${kind} takes ${slowMs.toFixed(0)} ms instead of ${healthyMs.toFixed(0)}`;
     return slowMs > 2 * healthyMs + SLACK_MS ? [text] : [];
   });

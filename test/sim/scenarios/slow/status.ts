@@ -14,7 +14,8 @@ const LOOK_MS = 1000;
 
 export async function expectHealthy(stage: Stage): Promise<void> {
   for (const node of stage.cluster.nodes) {
-    const [{ state, text }, next] = [await statusOf(stage.world, node), await nextOn(stage.world, node)];
+    const { state, text } = await statusOf(stage.world, node);
+    const next = await nextOn(stage.world, node);
     if (state !== 'healthy' || !next.ok)
       stage.broke(INVARIANTS.noFalseAlarm, `${node.id} says "${text.trim()}", and next says "${next.detail}"`);
   }

@@ -57,7 +57,8 @@ export class Traffic {
   }
 
   async #useKeys(program: Program): Promise<void> {
-    const [{ client, name }, key] = [program, PROGRAM_KEYS + program.newValue()];
+    const { client, name } = program;
+    const key = PROGRAM_KEYS + program.newValue();
     await this.#time(program, 'put', () => client.put(`${key}/plain`, 'x', OPTIONS));
     await this.#time(program, 'create', () => client.create(key, 'x', OPTIONS));
     await this.#time(program, 'get', () => client.get(key));

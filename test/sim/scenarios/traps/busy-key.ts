@@ -14,7 +14,8 @@ export const busyKey: Scenario = {
   name: 'busy-key',
   summary: 'readers on every node read a key that changes all the time, over uneven lines; no read goes back',
   play: async (world, oracle) => {
-    const [{ contenders, network }, rng] = [world, world.fork('busy key')];
+    const { contenders, network } = world;
+    const rng = world.fork('busy key');
     const { nodes } = await running(new SimCluster(world), wholeBetween(rng, 3, 5));
     const areVoters = (): boolean => nodes.every(({ metrics }) => metrics.value('repram_voters') === nodes.length);
     await reached(world, 'all nodes are voters', areVoters, VOTERS_MS);
@@ -25,7 +26,8 @@ export const busyKey: Scenario = {
           network.setLink(from, to, { delay: { kind: 'uniform', minMs, maxMs: minMs + 3 } });
         }
       }
-      const [key, endMs] = [`default/busy-${round}`, world.elapsedMs + ROUND_MS];
+      const key = `default/busy-${round}`;
+      const endMs = world.elapsedMs + ROUND_MS;
       const repeat = (mostPauseMs: number, call: (node: SimNode, onAnswer: () => void) => void): void => {
         const node = pick(rng, nodes);
         if (node === undefined || world.elapsedMs >= endMs) return;

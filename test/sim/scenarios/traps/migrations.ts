@@ -13,7 +13,8 @@ export const deadMigrationSource: Scenario = {
     const a = world.startNode({ id: 'a', disk: new SimDisk() });
     const join = (id: string, config = {}): SimNode =>
       world.startNode({ id, disk: new SimDisk(), seeds: [a.address], config });
-    const [, source] = [join('b'), join('c')];
+    join('b');
+    const source = join('c');
     const voters = (): string => a.core.cluster.listChanger.report.running.toSorted().join();
     await reached(world, 'three nodes vote', () => voters() === 'a,b,c', WITHIN_MS);
     for (let at = 0; at < 40; at++) world.clients.put(a, `default/k${at}`, 3600, 100_000);

@@ -211,10 +211,8 @@ class Search {
 
 function eventsOf(steps: readonly SearchStep[]): readonly SearchEvent[] {
   const events = steps.flatMap((each, step): SearchEvent[] => {
-    const [begins, isOver] = [
-      { atMs: each.fromMs, what: 'begins', step } as const,
-      { atMs: each.untilMs, what: 'isOver', step } as const,
-    ];
+    const begins = { atMs: each.fromMs, what: 'begins', step } as const;
+    const isOver = { atMs: each.untilMs, what: 'isOver', step } as const;
     const ends = each.kind === 'change' && each.isWrite ? each.endsMs : Number.POSITIVE_INFINITY;
     return [begins, isOver, { atMs: ends, what: 'ends', step } as const];
   });

@@ -5,7 +5,8 @@ import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 function watched(hasEvents = true) {
-  const [clock, log] = [new VirtualClock(), new RecordingLog()];
+  const clock = new VirtualClock();
+  const log = new RecordingLog();
   let read: () => Observation;
   const watcher = new AssessmentLog({ clock, log }, () => read());
   watcher.start();
@@ -83,7 +84,8 @@ test.each([true, false])('a healthy node looks rarely, unless an event wakes it:
 });
 
 test('warns early if the node waits for its former peers', async () => {
-  const [clock, log] = [new VirtualClock(), new RecordingLog()];
+  const clock = new VirtualClock();
+  const log = new RecordingLog();
   const assessment = { state: 'not ready', detail: 'waiting for n3' } as const;
   new AssessmentLog({ clock, log }, () => ({
     assessment,

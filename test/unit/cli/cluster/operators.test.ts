@@ -297,7 +297,8 @@ describe('nodes rm --dead', () => {
 });
 
 describe('following an operation', () => {
-  const [a, b] = ['http://a:8080', 'http://b:8080'];
+  const a = 'http://a:8080';
+  const b = 'http://b:8080';
   const path = 'GET /v1/cluster/tasks/t1';
 
   test('polls the next node once the first is gone, but sends the change only to the first', async () => {
@@ -343,10 +344,8 @@ describe('following an operation', () => {
 });
 
 describe('next', () => {
-  const [yes, no] = [
-    jsonAnswer({ ok: true, detail: 'all 3 nodes are ready' }),
-    jsonAnswer({ ok: false, detail: 'b is\u001b dead' }),
-  ];
+  const yes = jsonAnswer({ ok: true, detail: 'all 3 nodes are ready' });
+  const no = jsonAnswer({ ok: false, detail: 'b is\u001b dead' });
   const URLS = ['--url', '10.0.0.1:8080,10.0.0.2:8080'];
   const PATH = 'GET /v1/cluster/next';
 

@@ -144,7 +144,8 @@ describe('put', () => {
     expect(await run({ ...stored, stdin: new Uint8Array(MAX_VALUE_BYTES) }, 'put', 'k')).toMatchObject({ code: 0 });
   });
 
-  const [WEAK, FAILED] = [{ 'x-repram-weak': 'reason' }, { code: 5, stdout: '', stderr: /may still take effect/ }];
+  const WEAK = { 'x-repram-weak': 'reason' };
+  const FAILED = { code: 5, stdout: '', stderr: /may still take effect/ };
   const PENDING = { code: 0, stdout: 'pending\n', stderr: /no quorum has confirmed/ };
 
   test.each([

@@ -10,7 +10,8 @@ async function* numbers(count: number): AsyncGenerator<string> {
 }
 
 test('lists grow while they are fast, and shrink once they are slow', async () => {
-  let [nowMs, running] = [0, 0];
+  let nowMs = 0;
+  let running = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   onTestFinished(() => clock.mockRestore());
   const widths: number[] = [];

@@ -95,7 +95,8 @@ test.each(['put', 'create', 'claim', 'keep'] as const)(
 test('close() ends a keep whose first write finds no majority', async () => {
   answerWith(undecided);
   const repram = connect('a', { onWarning: vi.fn() });
-  const [kept, closed] = [vi.fn(), vi.fn()];
+  const kept = vi.fn();
+  const closed = vi.fn();
   repram.keep('k', 'v').catch(kept);
   await vi.advanceTimersByTimeAsync(60_000);
   expect(kept).not.toHaveBeenCalled();
@@ -106,7 +107,8 @@ test('close() ends a keep whose first write finds no majority', async () => {
 
 test('keep warns once if its function throws, and keeps trying until the client closes', async () => {
   answerWith(() => stored(3));
-  const [onWarning, value] = [vi.fn(), vi.fn(() => 'idle')];
+  const onWarning = vi.fn();
+  const value = vi.fn(() => 'idle');
   const repram = connect('a', { onWarning });
   await repram.keep('k', value, { ttl: 3 });
   value.mockImplementation(() => {

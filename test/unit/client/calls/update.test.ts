@@ -75,7 +75,8 @@ test('a function that throws or hangs writes nothing and does not block later ca
 
 test('an aborted call leaves the queue at once, and the others keep their order', async () => {
   counterNode();
-  const [repram, abort] = [connect('a'), new AbortController()];
+  const repram = connect('a');
+  const abort = new AbortController();
   const first = repram.update('k', (entry) => later(100).then(() => increment(entry)));
   const second = repram.update('k', increment, { signal: abort.signal });
   const third = repram.update('k', increment);

@@ -7,7 +7,8 @@ import type { ClientAnswer } from '../../../../src/client/entry.js';
 import { Busy, OutcomeUnknown, Refused } from '../../../../src/client/errors.js';
 import { OPERATIONS } from '../../../../src/client/session-format.js';
 
-const [URLS, TIMEOUT_MS] = [['a', 'b'], 3000];
+const URLS = ['a', 'b'];
+const TIMEOUT_MS = 3000;
 const DEADLINE = { fromMs: 0, untilMs: 900, text: '0-900', startMs: 0, sentMs: 0, endMs: 900 };
 
 const GET: NodeRequest = { method: 'GET', path: '', value: { key: 'k' } };
@@ -33,7 +34,9 @@ const fault = (fault: Fault, error = new Error(fault), mayHaveHappened = false):
   isCutOff: false,
 });
 const lost = (kind: Fault = 'silent') => fault(kind, undefined, true);
-const [DUE, PASSED, PAUSED] = [due(), { kind: 'passed' }, { kind: 'paused' }] as const;
+const DUE = due();
+const PASSED = { kind: 'passed' } as const;
+const PAUSED = { kind: 'paused' } as const;
 const ANSWERED: Event = { kind: 'answered', answer: { status: 200 } as ClientAnswer };
 const RECOVERED: Event = { kind: 'recovered', readyMs: 0, order: URLS };
 const BUSY = fault('busy', new Busy('busy', 429, 500));
@@ -42,7 +45,8 @@ const NO_ROOM = fault('refused', new Refused('no room', 507, 'no_room_for_result
 /** A number among the events sets the time. */
 function run(request: NodeRequest, events: readonly (Event | number)[], comesBack = true): CallStep {
   const terms = { urls: URLS, timeoutMs: TIMEOUT_MS, comesBack };
-  let [step, nowMs]: [CallStep, number] = [{ state: startCall(terms, request, routeOf(URLS), TIMEOUT_MS) }, 0];
+  let step: CallStep = { state: startCall(terms, request, routeOf(URLS), TIMEOUT_MS) };
+  let nowMs: number = 0;
   for (const event of events) {
     if (typeof event === 'number') nowMs = event;
     else step = nextCall(step.state as In<'waiting' | 'checking' | 'sending' | 'recovering'>, event, nowMs);

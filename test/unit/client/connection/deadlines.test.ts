@@ -66,7 +66,8 @@ test('behind one URL, a first conditional write outlasts any number of nodes who
 });
 
 test('behind one URL, a write waits until a jump of the cluster time has reached all nodes', async () => {
-  const [behind, ahead] = [nodeAt(-60_000), nodeAt(60_000)];
+  const behind = nodeAt(-60_000);
+  const ahead = nodeAt(60_000);
   answerWith((call) => (asked.length % 2 === 0 && call.ms < 1000 ? behind : ahead)(call));
   expect(await after(2000, connect('a').put('k', 1))).toMatchObject({ quorum: true });
 });

@@ -28,7 +28,8 @@ function open(states: States, peers: readonly string[] = []) {
 
 /** Makes the first call while only `a` answers. */
 async function start(states: States, peers: readonly string[] = []) {
-  const [later, client] = [{ ...states }, open(states, peers)];
+  const later = { ...states };
+  const client = open(states, peers);
   for (const name of Object.keys(states).slice(1)) states[name] = unreached;
   await client.repram.put('k', 'x');
   Object.assign(states, later);
@@ -192,7 +193,8 @@ test.each([undefined, 'two'])('a client remembers its cluster after its node nam
 });
 
 test.each([403, 404])('a node is used if its proxy answers health checks with %i', async (status) => {
-  const [scripted, rejected] = [fetch, vi.fn(async () => new Response('', { status }))];
+  const scripted = fetch;
+  const rejected = vi.fn(async () => new Response('', { status }));
   vi.stubGlobal('fetch', (url: string, init: RequestInit) =>
     url === 'http://b:8080/v1/health' ? rejected() : scripted(url, init),
   );

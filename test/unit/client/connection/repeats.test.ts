@@ -94,7 +94,8 @@ test('concurrent calls share one health check, and a pause needs no other', asyn
 
 test('a call goes on if the call whose health check it shares is aborted', async () => {
   answerWith((call) => (asked.length === 1 ? hang(call) : node(call)));
-  const [repram, abort] = [connect('a'), new AbortController()];
+  const repram = connect('a');
+  const abort = new AbortController();
   const calls = Promise.allSettled([repram.increment('k', { signal: abort.signal }), repram.increment('k')]);
   await vi.advanceTimersByTimeAsync(1);
   abort.abort();
@@ -209,7 +210,9 @@ describe('an add in doubt', () => {
 
   /** Returns a queue whose client has heard the cluster time. */
   async function queue() {
-    [pausedMs, sleptMs, added] = [0, 0, 0];
+    pausedMs = 0;
+    sleptMs = 0;
+    added = 0;
     vi.spyOn(Date, 'now').mockImplementation(() => Math.floor(1e12 + performance.now() + sleptMs));
     onTestFinished(() => void vi.restoreAllMocks());
     answerWith(queueNode);

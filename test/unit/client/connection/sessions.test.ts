@@ -32,7 +32,8 @@ function start(opens = true, urls = ['a']) {
 }
 
 test('aborted long polls count toward the limit of a session, because the node still holds them', async () => {
-  const [{ sockets, watch }, abort] = [start(), new AbortController()];
+  const { sockets, watch } = start();
+  const abort = new AbortController();
   await watch(512, abort.signal);
   abort.abort();
   expect(sockets).toHaveLength(1);

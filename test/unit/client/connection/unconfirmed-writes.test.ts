@@ -91,7 +91,8 @@ test('an unanswered attempt counts even if a repeat is confirmed, with the TTL t
 });
 
 test('an aborted write counts', async () => {
-  const [repram, controller] = [connect(A), new AbortController()];
+  const repram = connect(A);
+  const controller = new AbortController();
   answerPuts(hang);
   const put = repram.put('k', 'v', { ttl: 600, signal: controller.signal }).catch(() => 'aborted');
   await vi.advanceTimersByTimeAsync(10);

@@ -137,7 +137,9 @@ const SILENT: Peer = {};
 
 describe('find', () => {
   const parent = (outcome: object): Setup => ({ parent: { read: () => Promise.resolve(outcome) }, peers: [sure()] });
-  const [V1, V2, V3] = [{ entry: value(1) }, { entry: value(2) }, { entry: value(3) }];
+  const V1 = { entry: value(1) };
+  const V2 = { entry: value(2) };
+  const V3 = { entry: value(3) };
   const OUTDATED = { stored: [value(1)], refused: value(3) };
   const outdated = full({ ...V1, newer: value(3).version });
 

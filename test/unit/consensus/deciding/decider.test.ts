@@ -19,7 +19,8 @@ const holding = (decided) => ({ accepted: decided.version, decided });
 function deciding(answer) {
   const time = new VirtualClock();
   const clock = new ClusterClock(time);
-  const [steps, announced] = [[], []];
+  const steps = [];
+  const announced = [];
   const ask = async (step) => {
     steps.push(step);
     return (await answer(step, steps)) ?? majority({});

@@ -23,7 +23,8 @@ function after(text: string, ms: number, add: (receipts: Receipts) => void): str
 property.prop([fc.array(fc.tuple(fc.nat(2), fc.constantFrom(1, 1, 1, -2, 2 ** 45), fc.boolean()))])(
   'every increment finds its own count, whichever clients and decisions come between',
   (calls) => {
-    let [receipts, value] = [found(''), 0];
+    let receipts = found('');
+    let value = 0;
     const serials = [0, 0, 0];
     const counts = calls.map(([client, by, endsDecision]) => {
       const id = idOf(client, serials[client]++);

@@ -57,7 +57,8 @@ const stateAfter = (progress: Progress, event: ProgressEvent): Progress => nextP
 
 /** Returns `phase scope cover/keptCover`, with a dash for a missing cover. */
 function summaryOf(progress: Progress): string {
-  const [phase, [latest]] = [phaseOf(progress), progress.terms];
+  const phase = phaseOf(progress);
+  const [latest] = progress.terms;
   return phase === 'outside' ? phase : `${phase} ${latest?.scope} ${latest?.cover ?? '-'}/${latest?.keptCover ?? '-'}`;
 }
 

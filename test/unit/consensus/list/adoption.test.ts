@@ -4,13 +4,15 @@ import { ERA, listOf } from '../../../support/voter-bench.js';
 
 const OWN = listOf('self a b', { number: 5 });
 /** The earlier of two eras with equal losses wins. */
-const [WINNING, LOSING] = [{ era: { ...ERA, sinceMs: 1 } }, { era: { ...ERA, sinceMs: 9000 } }];
+const WINNING = { era: { ...ERA, sinceMs: 1 } };
+const LOSING = { era: { ...ERA, sinceMs: 9000 } };
 const AFTER_LOSS = { era: { ...ERA, losses: 1 } };
 
 /** Each part lists voters' ids. The `restarted` ones are up, but as new processes. */
 function sightOf({ running = '', restarted = '', left = '', isNonVoting = false }) {
   const has = (ids) => (voter) => ids.split(' ').includes(voter.id);
-  const [isRunning, isUp] = [has(`self ${running}`), has(`self ${running} ${restarted}`)];
+  const isRunning = has(`self ${running}`);
+  const isUp = has(`self ${running} ${restarted}`);
   const hasLeft = (voter, list) => list === OWN && has(left)(voter);
   return { isNonVoting, isRunning, isUp, isSelf: has('self'), hasLeft };
 }

@@ -49,7 +49,8 @@ function choosing(peers, { isLeaving = false } = {}) {
     heardFrom: () => undefined,
     receiveList: () => ({ isReady: true }),
   };
-  const [clock, table] = [new VirtualClock(), new VoterTable(new RecordingLog(), self, members)];
+  const clock = new VirtualClock();
+  const table = new VoterTable(new RecordingLog(), self, members);
   const choice = new CandidatePicker({ clock, peers: { self, latency, members, voterTable: table }, client }, voters);
   /** `names` has the instances of the wanted voters, and is `undefined` if the list stays. */
   const wanted = async (names) => {

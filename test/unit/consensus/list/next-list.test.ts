@@ -68,7 +68,8 @@ const QUIET = { away: [], departed: [], writtenOff: [], overdue: [], isMixed: fa
 
 test('a free seat goes to the emptiest zone, but a running voter gives way only to a steady node', () => {
   const nodes = inZones('aaaabbbabc');
-  const [voters, joining] = [nodes.slice(0, 7), nodes.slice(7)];
+  const voters = nodes.slice(0, 7);
+  const joining = nodes.slice(7);
   const zonesAfter = (roll) =>
     nextElectors({ voters }, { ...QUIET, joining, steady: [], ...roll })
       ?.voters.map(zoneOf)

@@ -53,10 +53,8 @@ describe('a late proof', () => {
 });
 
 test('the data directory keeps everything that a late proof needs', () => {
-  const [clocks, ballot] = [
-    { wallMs: 1, upMs: 1 },
-    { ms: 1, logical: 0, origin: 'a' },
-  ];
+  const clocks = { wallMs: 1, upMs: 1 };
+  const ballot = { ms: 1, logical: 0, origin: 'a' };
   const testimony = { last: known, accepted: moved, instances: ['a1'] };
   const promised = { after: { era: ERA, number: 2 }, ballot, accepted: { ballot, next: unproven }, overruled: moved };
   const record = { leftMs: 0, voters: [], list: unproven, testimony, promised };

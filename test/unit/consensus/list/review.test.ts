@@ -16,7 +16,8 @@ const PROPOSING = { phase: 'proposing' } as const;
 const DOUBT = { isDoubtful: true };
 
 const found = (finding: Finding): ReviewEvent => ({ kind: 'reviewed', finding });
-const [DONE, RETRY] = [found({ kind: 'done' }), found({ kind: 'retry' })];
+const DONE = found({ kind: 'done' });
+const RETRY = found({ kind: 'retry' });
 const later = (ms: number): ReviewEvent => found({ kind: 'later', ms });
 const change = (rank: number): ReviewEvent => found({ kind: 'change', rank });
 

@@ -40,7 +40,8 @@ describe('a voter', () => {
     ['an accept', accept(5)],
   ])('does not answer %s before its promise is saved', async (_, question) => {
     const { bench, file, succession } = starting();
-    const [release, answered] = [file.hold(), vi.fn()];
+    const release = file.hold();
+    const answered = vi.fn();
     const reply = succession.receive(question);
     void reply.then(answered);
     await bench.time.run(1900);

@@ -53,7 +53,8 @@ test.each([
 });
 
 test('covers nothing while writes fail, logs that once, and retries until it is stopped', async () => {
-  const [clock, log] = [new VirtualClock(), new RecordingLog()];
+  const clock = new VirtualClock();
+  const log = new RecordingLog();
   const disk = { fault: 'the disk is full', writes: 0 };
   const write = async () => {
     disk.writes++;
@@ -129,7 +130,8 @@ const PROMISE = { after: { era: ERA, number: 1 }, ballot: { ms: 5, logical: 0, o
 /** Creates the memory of the process `instance`, with a real cluster clock. */
 function opening(former, instance = 'aaaa', formerKeys = undefined) {
   const time = new VirtualClock();
-  const [clock, file] = [new ClusterClock(time), new FakeClaimsFile(former, formerKeys)];
+  const clock = new ClusterClock(time);
+  const file = new FakeClaimsFile(former, formerKeys);
   return { time, clock, file, memory: new ClaimsMemory({ clock, log: new RecordingLog() }, file, instance, Number) };
 }
 

@@ -9,7 +9,9 @@ import {
 } from '../../../../src/consensus/memory/knowledge.js';
 import { ERA, listOf } from '../../../support/voter-bench.js';
 
-const [LIST, VOTERS, BLOCKS] = [listOf('self a'), [{ id: 'a', address: 'a:1' }], Blocks.of(5000)];
+const LIST = listOf('self a');
+const VOTERS = [{ id: 'a', address: 'a:1' }];
+const BLOCKS = Blocks.of(5000);
 const listed = (parts) => ({ kind: 'listed', list: LIST, unlearned: [], scopes: {}, isWhole: false, ...parts });
 
 const EVENTS = {

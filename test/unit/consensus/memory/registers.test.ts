@@ -140,7 +140,8 @@ const ballot = (ms, origin = 'a') => ({ ms, logical: 0, origin });
 function voter() {
   const time = new VirtualClock();
   const clock = new ClusterClock(time);
-  const [stored, unshared] = [new Map(), []];
+  const stored = new Map();
+  const unshared = [];
   const store = {
     capacity: 100,
     get: () => undefined,
@@ -258,7 +259,8 @@ test('a plain write may be overtaken only by a higher promise that can change th
 
 test('beside a node of 0.10.0, a voter either warns a write of an older lock, or refuses that lock', () => {
   const { clock, store, registers } = voterWithStore(1_000_000, undefined, { countsLocks: () => true });
-  const [ms, bytes] = [clock.clusterMs(), Uint8Array.of(1)];
+  const ms = clock.clusterMs();
+  const bytes = Uint8Array.of(1);
   const value = (version) => ({
     version,
     former: [],
@@ -290,7 +292,8 @@ test('an outranked offer is declined only if this voter has never taken it', () 
 
 test('learning an old decision does not shorten the memory of a fresh promise', () => {
   const { time, clock, registers, prepare } = voter();
-  const [old, untilMs] = [ballot(clock.clusterMs()), clock.nowMs()];
+  const old = ballot(clock.clusterMs());
+  const untilMs = clock.nowMs();
   prepare('k', old);
   for (let seconds = 0; seconds < 20; seconds++) {
     time.advance(1000);

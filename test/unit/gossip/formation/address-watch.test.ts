@@ -124,7 +124,8 @@ describe('a member that chooses its address', () => {
 
   test('says that its address is gone, and guesses a new one if no peer answers', async () => {
     await open();
-    [interfaces, reach] = [[], {}];
+    interfaces = [];
+    reach = {};
     await run(LOOK_PERIODS);
     expect(problem()).toMatch(/no longer has the address self\.test:8080/);
     interfaces = ['new.test'];

@@ -17,7 +17,8 @@ let roster: Roster;
 
 beforeEach(() => {
   clock = new VirtualClock();
-  const [self, log] = [{ ...SELF }, new RecordingLog()];
+  const self = { ...SELF };
+  const log = new RecordingLog();
   members = new MemberTable({ clock, log, metrics: new ReadableMetrics() }, self);
   voterTable = new VoterTable(log, self, members);
   roster = new Roster({ self, members, voterTable });

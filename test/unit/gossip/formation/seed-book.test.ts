@@ -5,7 +5,8 @@ import type { BootstrapOutcome } from '../../../../src/ports/transport.js';
 import { ClusterBench, infoOf, SELF } from '../../../support/cluster-bench.js';
 import { evict, foundClosed, meet, otherCluster, seedOf } from '../../../support/formation.js';
 
-const [A, B] = [seedOf('a'), seedOf('b')];
+const A = seedOf('a');
+const B = seedOf('b');
 
 let bench: ClusterBench;
 let book: SeedBook;
@@ -77,7 +78,8 @@ describe('a seed in backoff', () => {
     ['reported to have left', () => bench.cluster.members.leave('b')],
     ['removed', () => bench.cluster.roster.remove('b')],
   ])('is contacted again when a member is %s, because the seed may be an alias of that member', async (_, lose) => {
-    const [alias, own] = [seedOf('alias'), seedOf('me')];
+    const alias = seedOf('alias');
+    const own = seedOf('me');
     await meet(bench.cluster.members, infoOf('b'));
     book.note(alias, { state: 'met' }, 1000);
     book.note(own, { state: 'itself' }, 1000);
@@ -93,7 +95,10 @@ describe('a seed in backoff', () => {
 
 describe('a name with several addresses', () => {
   const at = (ip: string): Seed => ({ host: 'nodes.test', port: 8080, ip });
-  const [ONE, TWO, ONE_V6, TWO_V6] = [at('10.0.0.1'), at('10.0.0.2'), at('fd00::1'), at('fd00::2')];
+  const ONE = at('10.0.0.1');
+  const TWO = at('10.0.0.2');
+  const ONE_V6 = at('fd00::1');
+  const TWO_V6 = at('fd00::2');
   const DUAL_STACK = [ONE, TWO, ONE_V6, TWO_V6];
 
   it('has one finding per address', () => {

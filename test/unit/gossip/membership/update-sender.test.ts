@@ -99,7 +99,9 @@ describe('update-queue', () => {
     });
 
     it('takes the least-sent update first, and the newest on a tie', () => {
-      const [old, young, late] = [left(5, 'old'), left(5, 'young'), left(5, 'late')];
+      const old = left(5, 'old');
+      const young = left(5, 'young');
+      const late = left(5, 'late');
       queue.add(old);
       queue.add(young);
       expect([one(), one()]).toEqual([young, old]);

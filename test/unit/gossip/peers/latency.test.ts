@@ -23,7 +23,8 @@ test.each([
 ])('the slow voters if %s', (_, [a, b, c], slow) => {
   const { self, members, latency } = nodeA();
   Object.assign(self, a);
-  [members.get('b').extension, members.get('c').extension] = [b, c];
+  members.get('b').extension = b;
+  members.get('c').extension = c;
   expect([...'abc'].filter((id) => latency.isSlow(members.get(id) ?? 'self')).join('')).toBe(slow);
 });
 
@@ -48,7 +49,9 @@ test('the distance to a majority ignores a far minority and a single pause', () 
 
 /** Returns the announcements in ten minutes. */
 function announced(lagMsAt) {
-  const [node, lag, all] = [nodeA(), { ms: 0 }, []];
+  const node = nodeA();
+  const lag = { ms: 0 };
+  const all = [];
   const { clock } = node;
   const peers = { ...node, lag, state: { now: {} } };
   const announcer = new LatencyAnnouncer(

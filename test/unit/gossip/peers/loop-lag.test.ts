@@ -72,7 +72,8 @@ test.each([
   [1300, 3],
   [60_000, 3],
 ])('three stalls of %i ms count as %i pauses', (ms, pauses) => {
-  const [clock, metrics] = [new StallingClock(), new ReadableMetrics()];
+  const clock = new StallingClock();
+  const metrics = new ReadableMetrics();
   new LoopLag({ clock: new ClusterClock(clock), metrics, log: new RecordingLog() }).start();
   for (let stall = 0; stall < 3; stall++) {
     clock.standStill(ms);

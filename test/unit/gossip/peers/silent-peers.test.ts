@@ -12,7 +12,8 @@ function silentPeers(clock, nodes = ['self'], state = new OwnState(console)) {
 /** Each step is [now, outcome, sent, timeout]. */
 function after(steps, laterMs = 0) {
   let nowMs = 0;
-  const [silent, member] = [silentPeers({ monotonicMs: () => nowMs }), {}];
+  const silent = silentPeers({ monotonicMs: () => nowMs });
+  const member = {};
   for (const [atMs, kind, sentMs, timeoutMs] of steps) {
     nowMs = atMs;
     silent.record(member, { kind }, sentMs, timeoutMs);
@@ -38,7 +39,9 @@ test.each([
 
 test('only answers since a partition prove a majority, and the other voters get a probe', async () => {
   let nowMs = 0;
-  const [b, c, probed] = [{ id: 'b' }, { id: 'c' }, []];
+  const b = { id: 'b' };
+  const c = { id: 'c' };
+  const probed = [];
   const silent = silentPeers({ monotonicMs: () => nowMs }, ['self', b, c]);
   silent.doubts.subscribe((id) => probed.push(id));
   silent.record(b, { kind: 'ok' }, 0, 1000);
@@ -49,7 +52,10 @@ test('only answers since a partition prove a majority, and the other voters get 
 });
 
 test('the node is cut off while most voters are silent, until one answers or the silence lapses', async () => {
-  const [clock, state, b, c] = [new VirtualClock(), new OwnState(console), { id: 'b' }, { id: 'c' }];
+  const clock = new VirtualClock();
+  const state = new OwnState(console);
+  const b = { id: 'b' };
+  const c = { id: 'c' };
   const silent = silentPeers(clock, ['self', b, c], state);
   const isCutOffAfter = async (member, kind) => {
     const sentMs = clock.monotonicMs();

@@ -54,7 +54,8 @@ test('a removal is reported once, and remembered during shutdown', async () => {
 
 describe('reconcilers', () => {
   test('run once after a burst of changes, and not after a report that changes nothing', async () => {
-    const [state, reconcile] = [stateAfter(...READY), vi.fn()];
+    const state = stateAfter(...READY);
+    const reconcile = vi.fn();
     state.reconcilers.add(reconcile);
     await settle();
     state.apply(voters());
@@ -63,7 +64,8 @@ describe('reconcilers', () => {
   });
 
   test('run although an earlier one throws', async () => {
-    const [state, reconcile] = [stateAfter(...READY), vi.fn()];
+    const state = stateAfter(...READY);
+    const reconcile = vi.fn();
     state.reconcilers.add(() => JSON.parse('?'));
     state.reconcilers.add(reconcile);
     await settle();
@@ -71,7 +73,8 @@ describe('reconcilers', () => {
   });
 
   test('finish before a waiter sees the state', async () => {
-    const [state, onReady] = [stateAfter(formation('arrived')), vi.fn()];
+    const state = stateAfter(formation('arrived'));
+    const onReady = vi.fn();
     let hasVote = false;
     state.reconcilers.add(() => state.now.hasCaughtUp && state.apply(voters({ isVoteDue: !hasVote })));
     state.reconcilers.add(() => state.apply(CAUGHT_UP));

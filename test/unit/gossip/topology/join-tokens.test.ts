@@ -128,7 +128,8 @@ test.each([
 test('token signatures and message signatures are not interchangeable', () => {
   const keys = new ClusterKeys({ metrics: new ReadableMetrics() }, ['secret']);
   const text = tokenOf(tokens);
-  const [signed, signature] = [text.slice(0, text.lastIndexOf('.')), text.slice(text.lastIndexOf('.') + 1)];
+  const signed = text.slice(0, text.lastIndexOf('.'));
+  const signature = text.slice(text.lastIndexOf('.') + 1);
   expect(keys.verify(Buffer.from(signed), signature)).toBe('invalid');
   expect(decodeMessage(Buffer.from(signed)).ok).toBe(false);
   expect(tokens.check(`${signed}.${keys.sign(Buffer.from(signed))}`)).toEqual({ ok: false, fault: 'signature' });

@@ -166,7 +166,8 @@ describe('the migration record', () => {
     await chmod(path, 0);
     // Root ignores file permissions, so switch to another user.
     const isRoot = process.getuid() === 0;
-    const [uid, gid] = [isRoot ? 65_534 : process.getuid(), process.getgid()];
+    const uid = isRoot ? 65_534 : process.getuid();
+    const gid = process.getgid();
     for (const owned of [parent, join(parent, 'a'), directory, path]) await chown(owned, uid, gid);
     try {
       if (isRoot) process.seteuid(uid);

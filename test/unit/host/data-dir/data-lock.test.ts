@@ -63,11 +63,13 @@ test('cleans up after a process that was killed while taking the lock, and keeps
 });
 
 describe('a path that is too long for a socket', () => {
-  let [long, short] = ['', ''];
+  let long = '';
+  let short = '';
 
   beforeEach(async () => {
     // The limit is in bytes, not characters.
-    [long, short] = [join(directory, 'é'.repeat(50)), join(directory, 'short')];
+    long = join(directory, 'é'.repeat(50));
+    short = join(directory, 'short');
     await mkdir(long);
     await symlink(long, short);
   });

@@ -150,7 +150,8 @@ test('nodes that share a port on different addresses each keep a directory', asy
 });
 
 test('finds the directories of a node on any port, but only in its cluster', async () => {
-  const [generated, named] = [await run(), await run({ nodeId: 'n1' }, 81)];
+  const generated = await run();
+  const named = await run({ nodeId: 'n1' }, 81);
   expect(await pathsOfNode(folder, 'id-1', 'c1')).toEqual([generated.path]);
   expect(await pathsOfNode(folder, 'n1', 'c1')).toEqual([named.path]);
   expect(await pathsOfNode(folder, 'n1', 'c2')).toEqual([]);

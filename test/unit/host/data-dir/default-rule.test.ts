@@ -29,7 +29,8 @@ test('seeds are saved by name and by address, except for this machine', async ()
 test('between --data-dir and --no-data-dir, the higher source wins', () => {
   const resolve = (env: Record<string, string>, file = '') =>
     resolveConfig({ flags: { config: 'node.toml' }, env, readFile: () => file });
-  const [on, off] = [{ REPRAM_DATA_DIR: 'data' }, { REPRAM_NO_DATA_DIR: 'true' }];
+  const on = { REPRAM_DATA_DIR: 'data' };
+  const off = { REPRAM_NO_DATA_DIR: 'true' };
   expect(resolve({}, 'no_data_dir = true')).toMatchObject({ config: { noDataDir: true } });
   expect(resolve(on, 'no_data_dir = true')).toMatchObject({ config: { dataDir: 'data', noDataDir: false } });
   expect(resolve(off, 'data_dir = "data"')).toMatchObject({ config: { dataDir: undefined, noDataDir: true } });

@@ -55,7 +55,8 @@ describe('Signer', () => {
   it('signs a changed node file at the next poll, with a later expiry', async () => {
     const by = signer();
     await by.start();
-    const [before, serial] = [listOf(by), by.published.serial];
+    const before = listOf(by);
+    const serial = by.published.serial;
     files.files.set('/nodes', 'c.test:1');
     await clock.run(LOOK_MS);
     expect(listOf(by).nodes).toEqual(['c.test:1']);

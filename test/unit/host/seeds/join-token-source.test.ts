@@ -100,7 +100,8 @@ test('checks a token from a variable like one from a file, and names the variabl
 
 test('picks up a new token from the file, and keeps the old one with one warning if it is invalid', async () => {
   const tokens = joinTokensOf(clock);
-  const [first, second] = [tokenOf(tokens), tokenOf(tokens, { ttlMs: 2 * HOUR_MS })];
+  const first = tokenOf(tokens);
+  const second = tokenOf(tokens, { ttlMs: 2 * HOUR_MS });
   start(textFile(first));
   content = textFile('hunter2');
   await file.refresh();

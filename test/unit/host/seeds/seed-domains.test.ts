@@ -74,7 +74,8 @@ describe('SeedDomains', () => {
   });
 
   it('returns no seeds if the only SRV record says the service is unavailable', async () => {
-    [records, addresses] = [[record('')], ['192.0.2.1']];
+    records = [record('')];
+    addresses = ['192.0.2.1'];
     expect(await seedsOf(domains())).toEqual([]);
     expect(log.messages('warn')).toEqual(['seed domain lists no nodes']);
   });
@@ -101,7 +102,8 @@ describe('SeedDomains', () => {
   });
 
   it.each(['ESERVFAIL', 'ETIMEOUT'])('keeps the last SRV records while the resolver returns %s', async (code) => {
-    [records, addresses] = [[record('a.test')], ['192.0.2.1']];
+    records = [record('a.test')];
+    addresses = ['192.0.2.1'];
     const source = domains();
     await source.refresh();
     records = failure(code);
@@ -157,7 +159,8 @@ describe('a node with a seed domain', () => {
 
   it('joins the listed nodes, and joins newly listed ones once those are gone', async () => {
     const resolveSrv = vi.spyOn(Resolver.prototype, 'resolveSrv');
-    const [first, second] = [await start({}), await start({})];
+    const first = await start({});
+    const second = await start({});
     resolveSrv.mockResolvedValue([record('127.0.0.1', 0, 1, first.port)]);
     const node = await start({ seedDomains: [{ host: 'seeds.test', port: 8080 }] });
     const joined = (other: RunningNode) =>

@@ -85,7 +85,8 @@ describe('rotation', () => {
     [1, 2],
     [2, 3],
   ] as const)('lets nodes in stages %i and %i verify each other', (before, after) => {
-    const [one, other] = [keysOf(...STAGES[before]), keysOf(...STAGES[after])];
+    const one = keysOf(...STAGES[before]);
+    const other = keysOf(...STAGES[after]);
     expect(one.verify(BODY, other.sign(BODY))).toBe('ok');
     expect(other.verify(BODY, one.sign(BODY))).toBe('ok');
   });

@@ -41,7 +41,8 @@ describe('unread budget', () => {
 
   test('counts a value only after the store releases it, and only once for all its readers', () => {
     const budget = new UnreadBudget(FULL_BUDGETS.unread);
-    const [value, other] = [new ArrayBuffer(1000), new ArrayBuffer(10)];
+    const value = new ArrayBuffer(1000);
+    const other = new ArrayBuffer(10);
     const shares = ['a', 'b'].map((address) => budget.openStored(address, value, () => undefined));
     budget.openStored('c', other, () => undefined).release();
     expect([budget.heldBytes, budget.readsStored]).toEqual([0, true]);
@@ -97,7 +98,8 @@ describe('unread responses', () => {
   }
 
   test('to clients never evict responses to peers', () => {
-    const [ofPeer, ofClient] = [answerOf(1000), answerOf(0)];
+    const ofPeer = answerOf(1000);
+    const ofClient = answerOf(0);
     unread.count(ofPeer, 'peers');
     unread.follow(ofClient, FULL_BUDGETS.unread);
     unread.follow(answerOf(0), FULL_BUDGETS.unread);

@@ -6,7 +6,8 @@ import { Reloads } from '../../../../src/runtime/reloads.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-const [ALICE, BOB] = ['a-token-for-alice', 'a-token-for-bob/+=='];
+const ALICE = 'a-token-for-alice';
+const BOB = 'a-token-for-bob/+==';
 
 test('parses one token per line, with its name and permissions', () => {
   const text = `# the team\n\n${ALICE} alice read,write\r\n  ${BOB}\tbob@ops read # dashboards`;
@@ -38,7 +39,8 @@ test.each([
 });
 
 test('reloads a changed file at the next poll, and keeps the previous tokens if it is invalid', async () => {
-  const [clock, log] = [new VirtualClock(), new RecordingLog()];
+  const clock = new VirtualClock();
+  const log = new RecordingLog();
   let file: FileRead = { kind: 'read', text: `${ALICE} alice read,write` };
   const config = { clientTokensFile: 'tokens', clientToken: 'that-of-the-commands', clusterSecrets: [] };
   const tokens = await ClientTokens.open(config, { read: () => Promise.resolve(file) });
@@ -78,7 +80,8 @@ test.each([
 });
 
 test('the hash covers tokens, permissions and scopes, but not names, comments or order', async () => {
-  const [a, b] = ['a'.repeat(16), 'b'.repeat(16)];
+  const a = 'a'.repeat(16);
+  const b = 'b'.repeat(16);
   const hashOf = async (text: string) => {
     const read = () => Promise.resolve({ kind: 'ok', text } as const);
     return (await ClientTokens.open({ clientTokensFile: 'tokens', clusterSecrets: [] }, { read })).hash;

@@ -185,7 +185,8 @@ describe('admission', () => {
   const from = (remoteAddress: string) => ({ headers: {}, socket: { remoteAddress } }) as unknown as IncomingMessage;
 
   test('rate-limits upgrades per address, and allows them while draining', () => {
-    const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
+    const clock = new VirtualClock();
+    const metrics = new ReadableMetrics();
     const gate = new RequestAdmission(
       { clock, metrics },
       { rateLimit: 2, trustProxy: false },

@@ -28,7 +28,8 @@ const files: Pick<Files, 'read'> = {
 
 beforeAll(async () => {
   certificates = await Certificates.create('ca', 'other');
-  [first, second] = [await certificates.issue('ca', 'first'), await certificates.issue('ca', 'second', { days: 20 })];
+  first = await certificates.issue('ca', 'first');
+  second = await certificates.issue('ca', 'second', { days: 20 });
   await certificates.issue('ca', 'between', { isCa: true });
   below = await certificates.issue('between', 'below');
 });
@@ -36,7 +37,9 @@ beforeAll(async () => {
 afterAll(() => certificates.remove());
 
 beforeEach(() => {
-  [clock, log, links] = [new VirtualClock(Date.now()), new RecordingLog(), new Map()];
+  clock = new VirtualClock(Date.now());
+  log = new RecordingLog();
+  links = new Map();
 });
 
 async function start(config: TlsFiles = first, address = '127.0.0.1') {
@@ -182,7 +185,8 @@ test.each<readonly [string, (ca: string) => string]>([
   ['with a missing character', (ca) => ca.replace(/\nM/, '\n')],
   ['with a corrupted character', (ca) => ca.replace(/\nM/, '\n-')],
 ])('reports a second CA %s, which OpenSSL would silently skip', async (_, damaged) => {
-  const [ca, other] = [certificates.read('ca.pem'), certificates.read('other.pem')];
+  const ca = certificates.read('ca.pem');
+  const other = certificates.read('other.pem');
   const tlsCaFile = written('damaged.pem', ca, damaged(other), '\n', ca);
   await expect(start({ ...first, tlsCaFile })).rejects.toMatchObject({
     code: 'BAD_CONFIG',

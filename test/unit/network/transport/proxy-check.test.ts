@@ -15,7 +15,8 @@ it.each([
   ['is answered', ANSWERED, [], 0],
 ])('counts failed dial-backs if a join request %s', async (_, result, script, failures) => {
   const clock = new VirtualClock();
-  let [dials, failed] = [0, 0];
+  let dials = 0;
+  let failed = 0;
   const dialer = { hasProxyFor: () => true, needsProxy: async () => script[dials++] ?? false };
   const reachability = {
     get isOpen() {

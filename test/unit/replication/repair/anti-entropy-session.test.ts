@@ -217,7 +217,8 @@ describe("a session's transfers", () => {
 
   it('cover a whole leaf, however many keys it has', async () => {
     const keys = [...keysOfLeafZero(20_000)].sort();
-    const [second, first] = [keys.pop() ?? '', keys.pop() ?? ''];
+    const second = keys.pop() ?? '';
+    const first = keys.pop() ?? '';
     for (const key of keys) for (const replica of [here, there]) replica.put(key, { text: '' });
     here.put(first);
     there.put(second);

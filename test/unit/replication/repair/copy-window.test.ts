@@ -3,7 +3,8 @@ import { CopyWindow } from '../../../../src/replication/repair/copy-window.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 async function copy({ roundTripMs = 300, pageMs = 400, storeMs = 1, failing = -1 }) {
-  const [time, window] = [new VirtualClock(), new CopyWindow(4)];
+  const time = new VirtualClock();
+  const window = new CopyWindow(4);
   const seen = { started: 0, running: 0, widest: 0 };
   window.answered(roundTripMs);
   const done = window.run(Array(20).keys(), async (part) => {

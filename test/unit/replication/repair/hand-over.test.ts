@@ -18,7 +18,8 @@ const STOPPING = { kind: 'busy', retryAfterMs: 1000 } as const;
 beforeEach(() => {
   bench = new ClusterBench();
   const { clock, transport } = bench;
-  [replicas, deaf] = [new Map(), new Map()];
+  replicas = new Map();
+  deaf = new Map();
   transport.onSend = answerOf;
   transport.onAsk = (to, request): ReplicaOutcome => {
     const id = to.host.replace('.test', '');

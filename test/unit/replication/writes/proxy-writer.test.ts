@@ -140,7 +140,8 @@ describe.each([
   it('forwards a repeated write again without storing it, and confirms it', async () => {
     write(putOf('child', 'm1'));
     await sending();
-    const [before, sent] = [bench.store.get('k'), sentWrites().length];
+    const before = bench.store.get('k');
+    const sent = sentWrites().length;
     expect(write(putOf('child', 'm1'))).toBe('held');
     await sending();
     await ackFrom('a');

@@ -122,7 +122,8 @@ describe('Writer', () => {
 
   it('limits the bytes of pending keys too', async () => {
     searching();
-    const [large, small] = [new Uint8Array(8 * MIB), new Uint8Array(64 * 1024)];
+    const large = new Uint8Array(8 * MIB);
+    const small = new Uint8Array(64 * 1024);
     for (let i = 0; i < 8; i++) void plainWrite(bench.cluster.calls, 'k', large, 600);
     // The values leave 1 MiB of the budget.
     for (let i = 0; i < 31 * 16; i++) void plainWrite(bench.cluster.calls, 'k', small, 600);

@@ -98,7 +98,8 @@ describe('JsonCodec', () => {
   });
 
   it('rejects a payload if the signature belongs to another payload in the frame', () => {
-    const [good, bad] = [payload('good'), payload('bad')];
+    const good = payload('good');
+    const bad = payload('bad');
     const signature = signatureOf(good);
     for (const text of [
       `{"type":"put","payload":${good},"payload":${bad},"signature":"${signature}"}`,

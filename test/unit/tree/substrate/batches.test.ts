@@ -43,7 +43,8 @@ describe("a child's batch", () => {
   it('counts by its writes and bytes towards the rate limit', () => {
     const link = greet('child');
     const puts = Array(4).fill({ ...stampedPut('child', 0, 40_000), enclave: 'other' });
-    const [frame, allowed] = [putsFrame(puts), Math.floor((2 * BATCHED_BYTES_PER_SECOND) / costOfAll(puts))];
+    const frame = putsFrame(puts);
+    const allowed = Math.floor((2 * BATCHED_BYTES_PER_SECOND) / costOfAll(puts));
     for (let sent = 0; sent < allowed; sent++) link.receive(frame);
     expect(link.ending).toBeUndefined();
     link.receive(frame);

@@ -57,7 +57,8 @@ describe('a write from a child', () => {
 
   it('is neither acknowledged nor sent to siblings if it is dropped', () => {
     bench.cluster.proxyOutcome = 'dropped';
-    const [link, sibling] = [greetUpstream(), bench.greet('sibling')];
+    const link = greetUpstream();
+    const sibling = bench.greet('sibling');
     write(link, 'm1');
     expect([acks(link), writes(sibling)]).toEqual([[], []]);
     bench.cluster.proxyOutcome = 'held';
@@ -85,7 +86,8 @@ describe('a write from a child', () => {
 
   it('reaches siblings in the same enclave, but not the writer or other enclaves', () => {
     const child = greetUpstream();
-    const [sibling, foreign] = [bench.greet('sibling'), bench.greet('foreign', { foreign: true })];
+    const sibling = bench.greet('sibling');
+    const foreign = bench.greet('foreign', { foreign: true });
     const elsewhere = bench.greet('elsewhere', { enclave: 'other' });
     write(child, 'm1');
     expect([child, sibling, foreign, elsewhere].map(writes)).toEqual([[], ['m1'], ['m1'], []]);
@@ -104,7 +106,8 @@ describe('a write from a child', () => {
 
   it('reaches its siblings even if this node is in another enclave', () => {
     bench.cluster.proxyOutcome = 'passed';
-    const [child, sibling] = [greetUpstream('other'), bench.greet('sibling', { enclave: 'other' })];
+    const child = greetUpstream('other');
+    const sibling = bench.greet('sibling', { enclave: 'other' });
     const here = bench.greet('here');
     write(child, 'm1');
     expect([writes(child), writes(sibling), writes(here)]).toEqual([[], ['m1'], []]);
@@ -126,20 +129,23 @@ describe('a write from a member or from this node', () => {
   });
 
   it("defaults to this node's enclave", () => {
-    const [here, elsewhere] = [bench.greet('here'), bench.greet('elsewhere', { enclave: 'other' })];
+    const here = bench.greet('here');
+    const elsewhere = bench.greet('elsewhere', { enclave: 'other' });
     bench.sendDown(putOf('member', 'm1'));
     expect([writes(here), writes(elsewhere)]).toEqual([['m1'], []]);
   });
 
   it('is not sent to a child that is also a member', () => {
-    const [child, both] = [bench.greet('child'), bench.greet('both')];
+    const child = bench.greet('child');
+    const both = bench.greet('both');
     bench.cluster.members = [infoOf('both')];
     bench.sendDown(putOf('member', 'm1'));
     expect([writes(child), writes(both)]).toEqual([['m1'], []]);
   });
 
   it('is not sent to the child that wrote it through another parent', () => {
-    const [writer, sibling] = [bench.greet('writer'), bench.greet('sibling')];
+    const writer = bench.greet('writer');
+    const sibling = bench.greet('sibling');
     const id = 'hlc.1795215340000.0.ab12.writer';
     bench.sendDown(putOf('its-former-parent', id));
     expect([writes(writer), writes(sibling)]).toEqual([[], [id]]);
@@ -159,7 +165,8 @@ describe('writes to many children', () => {
   const countOf = (links: readonly FakeLink[]): number => links.flatMap(writes).length;
 
   it("are sent as one batch per child, without the child's own writes", () => {
-    const [links, pieces] = [greetMany(), [] as number[]];
+    const links = greetMany();
+    const pieces = [] as number[];
     for (const link of links) link.onPiece = (messages) => pieces.push(messages);
     links[0]?.receive({ type: 'put', message: putOf('child-0', 'm1') });
     bench.substrate.sendDown(putOf('member', 'm2'));

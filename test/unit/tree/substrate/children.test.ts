@@ -127,7 +127,8 @@ describe('a slow child', () => {
 
   it('is disconnected on a small node for frames queued for it alone, but not for shared writes', () => {
     bench = new SubstrateBench({ budgets: { ...FULL_BUDGETS, children: 1 } });
-    const [reading, stalled] = [bench.greet('reading'), bench.greet('stalled')];
+    const reading = bench.greet('reading');
+    const stalled = bench.greet('stalled');
     // The first child has read its welcome by the time this write is sent, and the second hasn't.
     stalled.bytesQueued = MAX_QUEUED_BYTES;
     bench.sendDown(PUT);
@@ -182,7 +183,8 @@ describe('releasing all children', () => {
   });
 
   it('disconnects upstream nodes after half a second', async () => {
-    const [foreign, ours] = [bench.greet('foreign', { foreign: true }), bench.greet('ours')];
+    const foreign = bench.greet('foreign', { foreign: true });
+    const ours = bench.greet('ours');
     const leaving = release();
     expect(foreign.of('goodbye')[0]?.reason).toBe('shutdown');
     await bench.clock.run(499);

@@ -35,7 +35,8 @@ const syncs = (link: FakeLink): string[] =>
 
 describe('membership changes', () => {
   it('are batched into one view for repram-node children, and sent one by one to upstream nodes', () => {
-    const [ours, foreign] = [bench.greet('ours'), bench.greet('foreign', { foreign: true })];
+    const ours = bench.greet('ours');
+    const foreign = bench.greet('foreign', { foreign: true });
     bench.cluster.members = [infoOf('a'), infoOf('b')];
     bench.substrate.memberChanged(change('joined', 'a'));
     bench.clock.advance(150);
@@ -52,7 +53,8 @@ describe('membership changes', () => {
   });
 
   it('are not sent to upstream nodes if a member is evicted', () => {
-    const [ours, foreign] = [bench.greet('ours'), bench.greet('foreign', { foreign: true })];
+    const ours = bench.greet('ours');
+    const foreign = bench.greet('foreign', { foreign: true });
     bench.substrate.memberChanged(change('evicted', 'a'));
     bench.clock.advance(200);
     expect([views(ours).length, syncs(foreign)]).toEqual([2, []]);

@@ -188,7 +188,8 @@ describe('a quorum read', () => {
   it('is refused while the child has too many reads in flight', async () => {
     const waiting: ((outcome: ReadOutcome) => void)[] = [];
     bench.cluster.readOf = () => new Promise((resolve) => waiting.push(resolve));
-    const [link, other] = [bench.greet('child'), bench.greet('other')];
+    const link = bench.greet('child');
+    const other = bench.greet('other');
     for (let id = 0; id < MAX_QUESTIONS; id++) ask(link, 'read', READ, id);
     expect(answers(link)).toEqual([]);
     ask(link, 'read', READ, 999);

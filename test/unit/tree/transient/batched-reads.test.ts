@@ -67,7 +67,8 @@ describe('reads through a parent that takes batches', () => {
   });
 
   it('convert the times of a value', async () => {
-    const [bytes, createdMs] = [Uint8Array.of(7), bench.clock.nowMs()];
+    const bytes = Uint8Array.of(7);
+    const createdMs = bench.clock.nowMs();
     const value = { ttlSeconds: 60, expiresAtMs: createdMs + 65_000, keptUntilMs: createdMs + 95_000, bytes };
     expect(await read({ status: 'ok', version: VERSION, value }, 5000)).toEqual({
       kind: 'found',

@@ -90,7 +90,8 @@ it.each([
   ['pending', 1],
   ['full', 0],
 ])('the outcome %s answers the client, and leaves %i writes in the outbox', async (outcome, writes) => {
-  const [[written], lossWarning] = [await write(1), { isOvertaken: true, clusterMs: 7 }];
+  const [written] = await write(1);
+  const lossWarning = { isOvertaken: true, clusterMs: 7 };
   tell(a, outcome, written, lossWarning);
   expect(written).toMatchObject({ outcome, lossWarning });
   expect([bench.transient.status.outbox.writes, bench.transient.leftBehind]).toEqual([writes, 0]);

@@ -7,7 +7,9 @@ const DELETION = { key: 'k', condition: {} };
 
 test('the repeat of a late change has a deadline, and is unknown only after it', async () => {
   const bench = new TransientBench(['a']);
-  const [a, ended, sentMs] = [bench.at('a'), vi.fn(), bench.clock.nowMs()];
+  const a = bench.at('a');
+  const ended = vi.fn();
+  const sentMs = bench.clock.nowMs();
   await bench.start();
   void bench.transient.change(DELETION).then(ended);
   const sender = { from: 'a', instance: a.instance, sentMs, clusterMs: sentMs };
@@ -29,7 +31,9 @@ test.each([
   [1_000_000, 10_000],
 ])('a change of %i bytes gets %i ms, and is unknown only after that', async (size, allowedMs) => {
   const bench = new TransientBench(['a']);
-  const [a, ended, sentMs] = [bench.at('a'), vi.fn(), bench.clock.nowMs()];
+  const a = bench.at('a');
+  const ended = vi.fn();
+  const sentMs = bench.clock.nowMs();
   await bench.start();
   const value = { bytes: new Uint8Array(size), ttlSeconds: 60 };
   void bench.transient.change({ key: 'k', condition: { ifNoneMatch: '*' }, value }).then(ended);

@@ -159,7 +159,9 @@ describe('Outbox', () => {
     };
 
     it('resends writes without a quorum unchanged, oldest first', async () => {
-      const [first, second, third] = [bench.write('k1'), bench.write('k2'), bench.write('k3')];
+      const first = bench.write('k1');
+      const second = bench.write('k2');
+      const third = bench.write('k3');
       a.tell(second.messageId, 'quorum');
       const before = a.got('put');
       await lose();
