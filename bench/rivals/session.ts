@@ -2,7 +2,14 @@ import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { LINE_END, LOOPBACK, type RawClient } from '../../scripts/lib/raw-connection.js';
 import { type Kind, kindOf, OWN_WORD } from '../../scripts/live-wire-compat/cluster/nodes.js';
-import { ANSWER, CALL, IF_ABSENT, MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH } from '../../src/client/session-format.js';
+import {
+  ANSWER,
+  CALL,
+  IF_ABSENT,
+  MAX_BATCH_BYTES,
+  OPERATIONS,
+  SESSION_PATH,
+} from '../../src/contract/session-format.js';
 import { VALUE } from '../load.js';
 import { withNode, withNodes } from '../nodes.js';
 import { type BenchOperation, http, type Protocol, smallHttpWrite } from './raw-client.js';

@@ -17,7 +17,7 @@ export const PROTOCOL = ['basics', 'wire', 'ports', 'gossip', 'replication', 'co
 );
 
 /** What the client and the commands share with the nodes. */
-const SHARED = ['src/basics', 'src/wire', 'src/ports'];
+const SHARED = ['src/basics', 'src/wire', 'src/ports', 'src/contract'];
 
 const CORE = {
   ...Object.fromEntries(PROTOCOL.map((layer, at) => [layer, core(...PROTOCOL.slice(0, at))])),
@@ -35,19 +35,23 @@ export const RUNNING = ['runtime', 'config', 'store', 'network', 'host', 'mcp', 
 /** @type {Readonly<Record<string, Layer>>} */
 export const LAYERS = {
   ...CORE,
+  'src/contract': { imports: [], packages: [] },
   'src/client': { imports: SHARED, packages: [] },
   'src/adapters': {
     imports: ['src/client/index.js', 'src/client/time.js', 'src/basics'],
     packages: ['express-session', 'node:crypto'],
   },
   ...Object.fromEntries(
-    RUNNING.map((layer, at) => [layer, { imports: [...Object.keys(CORE), 'src/client', ...RUNNING.slice(0, at)] }]),
+    RUNNING.map((layer, at) => [
+      layer,
+      { imports: [...Object.keys(CORE), 'src/contract', 'src/client', ...RUNNING.slice(0, at)] },
+    ]),
   ),
   'src/cli': {
     imports: [...SHARED, 'src/consensus', 'src/omega', 'src/jobs', 'src/operations', 'src/client', ...RUNNING],
   },
   'src/page': {
-    imports: ['src/basics', 'src/client', 'src/api/events/node-event.js'],
+    imports: ['src/basics', 'src/contract', 'src/client', 'src/api/events/node-event.js'],
     types: [...Object.keys(CORE), 'src/api'],
     packages: [],
   },

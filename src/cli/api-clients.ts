@@ -1,5 +1,5 @@
 import { ApiClient } from '../api/client/api-client.js';
-import type { NodeUrl } from '../client/http-api.js';
+import type { NodeUrl } from '../contract/http-api.js';
 import { type ClientFlags, type ClientIo, clientTokenOf, givenNodes } from './client-options.js';
 import { isTransient } from './errors.js';
 import { type CliIo, say } from './io.js';

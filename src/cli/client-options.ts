@@ -1,17 +1,17 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { printable } from '../basics/text.js';
+import { containsSecret, secretsFrom } from '../client/secrets.js';
+import { isNearMiss } from '../config/similar-names.js';
+import { bearerToken } from '../config/tokens.js';
+import { itemsOf, VARIABLE_PREFIX } from '../config/value-types.js';
+import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../config/variables.js';
 import {
   type NodeUrl,
   parseDuration,
   parseNodeUrl,
   SECRET_FILE_VARIABLE,
   SECRET_VARIABLE,
-} from '../client/http-api.js';
-import { containsSecret, secretsFrom } from '../client/secrets.js';
-import { isNearMiss } from '../config/similar-names.js';
-import { bearerToken } from '../config/tokens.js';
-import { itemsOf, VARIABLE_PREFIX } from '../config/value-types.js';
-import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../config/variables.js';
+} from '../contract/http-api.js';
 import { quoted } from '../runtime/text.js';
 import { EXIT, usageError } from './errors.js';
 import { pathOption } from './help/help.js';

@@ -2,11 +2,11 @@ import { authorization, followRedirects, headerText, reasonOf } from '../api/cli
 import { discoverIn } from '../client/arguments.js';
 import type { Client } from '../client/client.js';
 import type { Exchange, HttpReply } from '../client/connection/exchange.js';
-import { DISCOVER_VARIABLE } from '../client/http-api.js';
 import { checkServerIdentity } from '../client/server-identity.js';
 import { TimeUp } from '../client/time.js';
 import type { ConnectOptions, WebSocketClass } from '../client/types.js';
 import { variableText } from '../config/variables.js';
+import { DISCOVER_VARIABLE } from '../contract/http-api.js';
 import type { HttpOptions, HttpRequest } from '../network/requests/http-call.js';
 import { isProxyError } from '../network/transport/proxy-error.js';
 import {

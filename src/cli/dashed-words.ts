@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import type { Command, Option } from 'commander';
 import type { RepramError } from '../basics/error.js';
-import { withoutSecrets } from '../client/http-api.js';
+import { withoutSecrets } from '../contract/http-api.js';
 import { quoted } from '../runtime/text.js';
 import { DASH_ADVICE, usageError } from './errors.js';
 import { CliOption, commandNamed } from './help/help.js';

@@ -1,8 +1,8 @@
 import { callsOf, RepramError, type RepramErrorCode } from '../basics/error.js';
 import { urlHint } from '../basics/notice.js';
 import { printable } from '../basics/text.js';
-import { codeOfStatus, type ErrorCode, isErrorCode } from '../client/error-codes.js';
 import { BadUsage, ClientError, isLate, NotReadable, OutcomeUnknown, Refused } from '../client/errors.js';
+import { codeOfStatus, type ErrorCode, isErrorCode } from '../contract/error-codes.js';
 import { isUntrusted } from '../network/tls/certificate-faults.js';
 import { isProxyError } from '../network/transport/proxy-error.js';
 import { faultText } from '../omega/ports.js';

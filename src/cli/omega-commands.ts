@@ -1,8 +1,8 @@
 import { isIP } from 'node:net';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type HostPort, normaliseHost } from '../basics/address.js';
-import { parseDuration } from '../client/http-api.js';
 import { domainName } from '../config/omega-types.js';
+import { parseDuration } from '../contract/http-api.js';
 import { ROOT_LIST_VERSION } from '../omega/root-list.js';
 import { addClientOptions, caFileOption, joined, timeoutOption } from './client-options.js';
 import { pathOption } from './help/help.js';

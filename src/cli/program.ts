@@ -1,6 +1,6 @@
 import { Command, CommanderError } from 'commander';
-import { withoutSecrets } from '../client/http-api.js';
 import { didYouMean } from '../config/similar-names.js';
+import { withoutSecrets } from '../contract/http-api.js';
 import { quoted } from '../runtime/text.js';
 import { VERSION } from '../runtime/version.js';
 import { checkEncoding } from './argument-encoding.js';

@@ -1,10 +1,10 @@
 import { type Command, Option } from 'commander';
-import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../client/http-api.js';
 import type { NodeConfig, Origins } from '../config/node-config.js';
 import { OPTIONS, SETTING_NAMES } from '../config/options.js';
 import { type ConfigResult, printConfig, printConfigJson, resolveConfig } from '../config/resolve.js';
 import { CONFIG_VARIABLE, type ConfigInput } from '../config/sources.js';
 import { flagOf, formatDefault, GROUPS, type SettingName, variableOf } from '../config/value-types.js';
+import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../contract/http-api.js';
 import { readTextFile } from '../runtime/text.js';
 import { joined } from './client-options.js';
 import { EXIT, reportError } from './errors.js';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { parseNodeUrl } from '../client/http-api.js';
 import { variableText } from '../config/variables.js';
+import { parseNodeUrl } from '../contract/http-api.js';
 import { ownUrl } from '../node/own-url.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { quoted, readTextFile, tryRead } from '../runtime/text.js';

@@ -1,6 +1,6 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { BEARER_TOKEN, DISCOVER_VARIABLE, parseDuration, withoutSecrets } from '../contract/http-api.js';
 import { BadUsage, TooLarge } from './errors.js';
-import { BEARER_TOKEN, DISCOVER_VARIABLE, parseDuration, withoutSecrets } from './http-api.js';
 import { type Loss, lossIn, typeTagOf } from './json-loss.js';
 
 /** Converts a duration to milliseconds. Throws `BadUsage` if it is invalid or zero. */

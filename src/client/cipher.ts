@@ -1,10 +1,10 @@
 // Encrypts values with AES-256-GCM. The format is stored on nodes, so every later release must read it. It is
 // described in docs/reference/wire.md, and test/compat/encrypted-values-v1.json has test vectors.
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
+import { ENCRYPTED_MARKER, isEncrypted } from '../contract/http-api.js';
 import type { RequestBody } from './arguments.js';
 import { canShareWork } from './connection/platform.js';
 import { BadUsage, Damaged, NotEncrypted, NotReadable, TooLarge, WrongSecret } from './errors.js';
-import { ENCRYPTED_MARKER, isEncrypted } from './http-api.js';
 import { secretBytes } from './secrets.js';
 import type { Bytes } from './types.js';
 

@@ -1,3 +1,5 @@
+import { HEALTH_PATH } from '../contract/http-api.js';
+import { IF_ABSENT } from '../contract/session-format.js';
 import { checkPrefix, dataPath, flag, queueName, type RequestBody, tagOf, waitingMs } from './arguments.js';
 import { takesAnyCopy } from './calls/any-copy.js';
 import { type Acquired, type Caller, Claimant, type ClaimContext } from './calls/claims.js';
@@ -21,7 +23,6 @@ import type { Nodes } from './connection/nodes.js';
 import { assumedTtl } from './connection/unconfirmed-writes.js';
 import type { ClientAnswer } from './entry.js';
 import { BadUsage } from './errors.js';
-import { HEALTH_PATH } from './http-api.js';
 import { MAX_ADDS } from './jobs/adds.js';
 import { Batches } from './jobs/batches.js';
 import { increment, MIN_INCREMENTS } from './jobs/increment.js';
@@ -31,7 +32,6 @@ import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
 import { PrefixMirror } from './mirror/mirror.js';
 import { Reader } from './reader.js';
-import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
 import { askedTtl, askedTtlOrKeep, optionalLifetime, TtlWarnings, wantsExact } from './ttls.js';
 import type {

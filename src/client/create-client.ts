@@ -1,4 +1,5 @@
 import { orElse } from '../basics/error.js';
+import { DISCOVER_VARIABLE, SECRET_VARIABLE } from '../contract/http-api.js';
 import { bearerToken, checkOptions, discoverIn, flag, milliseconds } from './arguments.js';
 import { Cipher } from './cipher.js';
 import { Client } from './client.js';
@@ -8,7 +9,6 @@ import type { Discovery } from './connection/members.js';
 import { Nodes } from './connection/nodes.js';
 import { canShareWork, hasCors } from './connection/platform.js';
 import { BadUsage } from './errors.js';
-import { DISCOVER_VARIABLE, SECRET_VARIABLE } from './http-api.js';
 import { nameOf } from './own-name.js';
 import { secretsFrom, secretsIn } from './secrets.js';
 import { wantsExact } from './ttls.js';

@@ -1,7 +1,7 @@
 // The one rule for a call that fails after an earlier attempt may have taken effect: the doubt outranks the refusal.
 // A refusal is only about the attempt that got it. That holds for a wrong token or a size limit too, because nodes differ.
 
-import { codeOfRefusal, ERROR_CODES } from './error-codes.js';
+import { codeOfRefusal, ERROR_CODES } from '../contract/error-codes.js';
 import { ClientError, hasCode, OutcomeUnknown, Unconfirmed } from './errors.js';
 
 /** Returns the error for a change that failed with `cause`. `doubt` says what may have happened before. */

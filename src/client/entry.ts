@@ -1,4 +1,3 @@
-import { NotReadable, type OutcomeUnknown, secretNeeded } from './errors.js';
 import {
   CREATED_AT_HEADER,
   FENCE_HEADER,
@@ -7,7 +6,8 @@ import {
   originalTag,
   REMAINING_TTL_HEADER,
   SIZE_HEADER,
-} from './http-api.js';
+} from '../contract/http-api.js';
+import { NotReadable, type OutcomeUnknown, secretNeeded } from './errors.js';
 import type { Bytes, Entry } from './types.js';
 
 /** A node's response, received over HTTP or a session. */

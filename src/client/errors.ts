@@ -1,5 +1,5 @@
 import { durationText } from '../basics/duration.js';
-import { codeOfRefusal, codeOfStatus, ERROR_CODES, type ErrorCode } from './error-codes.js';
+import { codeOfRefusal, codeOfStatus, ERROR_CODES, type ErrorCode } from '../contract/error-codes.js';
 import {
   ERROR_HEADER,
   FAILURES,
@@ -8,7 +8,7 @@ import {
   refusalText,
   retryAfterMs,
   SECRET_VARIABLE,
-} from './http-api.js';
+} from '../contract/http-api.js';
 import { type Unsendable, unsendableKeyText } from './key-paths.js';
 import { TimeUp } from './time.js';
 import type { Added, FailedAdd } from './types.js';

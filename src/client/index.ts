@@ -1,7 +1,7 @@
 import { createClient } from './create-client.js';
 import type { ConnectOptions, Repram } from './types.js';
 
-export { ERROR_CODES, type ErrorCode } from './error-codes.js';
+export { ERROR_CODES, type ErrorCode } from '../contract/error-codes.js';
 export {
   BadUsage,
   Busy,

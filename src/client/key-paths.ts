@@ -1,4 +1,4 @@
-import { DATA_PREFIX, ERROR_HEADER, KEY_HEADER, NODE_HEADER } from './http-api.js';
+import { DATA_PREFIX, ERROR_HEADER, KEY_HEADER, NODE_HEADER } from '../contract/http-api.js';
 
 /** Matches a percent-encoded key with an empty, `.` or `..` segment, which proxies merge or resolve. */
 const ODD_SEGMENT = /(?:^|%2F)(?:\.|%2E){0,2}(?:%2F|$)/;

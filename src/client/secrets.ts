@@ -1,7 +1,7 @@
 // Finds and checks the secrets that encrypt values. No error message here includes a secret.
 import { readSmallFile, type SyncFiles } from '../basics/small-file.js';
+import { SECRET_FILE_VARIABLE, SECRET_PREFIX, SECRET_VARIABLE } from '../contract/http-api.js';
 import { BadUsage } from './errors.js';
-import { SECRET_FILE_VARIABLE, SECRET_PREFIX, SECRET_VARIABLE } from './http-api.js';
 
 const SECRET_BYTES = 32;
 const SECRET_FORM = `${SECRET_PREFIX}[0-9a-f]{${2 * SECRET_BYTES}}`;

@@ -1,8 +1,8 @@
 import { MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { EXACT_PREFIX, parseLifetime } from '../contract/http-api.js';
 import { KEEP_TTL } from '../wire/conditional-change.js';
 import { notADuration } from './arguments.js';
 import { BadUsage, Refused } from './errors.js';
-import { EXACT_PREFIX, parseLifetime } from './http-api.js';
 import type { TtlOptions } from './types.js';
 
 // How every call asks for a TTL, and reports that the node granted a different one.

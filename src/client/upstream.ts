@@ -1,8 +1,14 @@
 // Recognizes upstream nodes. Sopholeth never sends `NODE_HEADER`, and REPRAM's Go node omits it from some refusals.
 
 import { orElse } from '../basics/error.js';
+import {
+  CLUSTER_TIME_HEADER,
+  DATA_PREFIX,
+  HEALTH_PATH,
+  NODE_HEADER,
+  ORIGINAL_TTL_HEADER,
+} from '../contract/http-api.js';
 import { hasCors } from './connection/platform.js';
-import { CLUSTER_TIME_HEADER, DATA_PREFIX, HEALTH_PATH, NODE_HEADER, ORIGINAL_TTL_HEADER } from './http-api.js';
 import { pause } from './time.js';
 
 export interface Reply {

@@ -1,6 +1,6 @@
+import { ERROR_CODES } from '../contract/error-codes.js';
 import { POLL_MS } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
-import { ERROR_CODES } from './error-codes.js';
 import { blocksUntil, type ClientError, hasCode, isBlock, isPassing, isUnsuitable, Refused } from './errors.js';
 import { pause } from './time.js';
 

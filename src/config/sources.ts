@@ -1,6 +1,6 @@
 import { parse, TomlError } from 'smol-toml';
 import { printable } from '../basics/text.js';
-import { DISCOVER_VARIABLE, SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../client/http-api.js';
+import { DISCOVER_VARIABLE, SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../contract/http-api.js';
 import type { MemoryLimit } from '../runtime/memory-limit.js';
 import { quoted, type ReadFile, reasonOf, tryRead } from '../runtime/text.js';
 import type { Origin } from './node-config.js';

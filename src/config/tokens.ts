@@ -1,4 +1,4 @@
-import { BEARER_TOKEN } from '../client/http-api.js';
+import { BEARER_TOKEN } from '../contract/http-api.js';
 import { isQueueName } from '../jobs/calls.js';
 import { accept, type Parsed, refuse } from '../runtime/text.js';
 import { isClientKey } from '../wire/fields.js';

@@ -1,4 +1,4 @@
-import { parseDuration } from '../client/http-api.js';
+import { parseDuration } from '../contract/http-api.js';
 import { accept, type Parsed, quoted, refuse } from '../runtime/text.js';
 import type { DerivedField, NodeConfig } from './node-config.js';
 

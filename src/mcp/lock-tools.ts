@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { claimIn, holdingOf, valueText, withNewHolder } from '../client/claim-text.js';
 import { ClientError, NotReadable, withCode } from '../client/errors.js';
-import { isEncrypted } from '../client/http-api.js';
 import type { Decided, Entry, LockInfo, Tag } from '../client/index.js';
+import { isEncrypted } from '../contract/http-api.js';
 import { MAX_HOLD_S } from '../wire/conditional-change.js';
 import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
 import { MAX_SHOWN_BYTES } from './many-values.js';

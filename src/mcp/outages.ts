@@ -1,8 +1,8 @@
 // How an outage ends a call, and what the agent reads about it.
 
-import type { ErrorCode } from '../client/error-codes.js';
 import { ClientError, hasCode, OutcomeUnknown, withCode } from '../client/errors.js';
 import { unlessAborted } from '../client/time.js';
+import type { ErrorCode } from '../contract/error-codes.js';
 import type { Outage } from './contact.js';
 import type { ToolAnswer } from './tool.js';
 import { isPlainRead, type Runner, type ToolCall, waitMsOf } from './tool-call.js';

@@ -8,12 +8,12 @@ import {
 import { z } from 'zod';
 import { RepramError } from '../basics/error.js';
 import type { Client } from '../client/client.js';
-import type { ErrorCode } from '../client/error-codes.js';
 import { BadUsage, ClientError } from '../client/errors.js';
 import { fittedName } from '../client/fitted-name.js';
 import type { Repram } from '../client/index.js';
 import { onAbort } from '../client/time.js';
 import { describeScope, type Prefixes } from '../config/scope.js';
+import type { ErrorCode } from '../contract/error-codes.js';
 import { reasonOf } from '../runtime/text.js';
 import { VERSION } from '../runtime/version.js';
 import type { Tool, ToolAnswer } from './tool.js';

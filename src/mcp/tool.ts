@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import type { Client } from '../client/client.js';
 import { BadUsage } from '../client/errors.js';
-import { MAX_WAIT_SECONDS } from '../client/http-api.js';
 import type { CallOptions, Change, Entry, WaitOptions } from '../client/types.js';
 import type { Prefixes } from '../config/scope.js';
 import { didYouMean } from '../config/similar-names.js';
+import { MAX_WAIT_SECONDS } from '../contract/http-api.js';
 import { converted, isLeftEmpty } from './arguments.js';
 import { isPlaceholder } from './placeholders.js';
 

@@ -13,8 +13,8 @@ import {
   SecretNeeded,
   withCode,
 } from '../client/errors.js';
-import { DEFAULT_TTL_SECONDS, isEncrypted, SECRET_VARIABLE } from '../client/http-api.js';
 import type { Decided, Entry } from '../client/index.js';
+import { DEFAULT_TTL_SECONDS, isEncrypted, SECRET_VARIABLE } from '../contract/http-api.js';
 import { versionOf } from './arguments.js';
 import { JOB_TOOLS } from './job-tools.js';
 import { LOCK_TOOLS } from './lock-tools.js';

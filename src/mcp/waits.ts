@@ -1,7 +1,7 @@
 import { isPassing, NotReadable } from '../client/errors.js';
-import { isEncrypted } from '../client/http-api.js';
 import type { Entry } from '../client/index.js';
 import { pause, within } from '../client/time.js';
+import { isEncrypted } from '../contract/http-api.js';
 import type { Reader } from './tool.js';
 
 /** No more skipped keys are reported once their list has this many characters. */

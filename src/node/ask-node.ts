@@ -1,7 +1,7 @@
 import type { Topology, TopologyPeer } from '../api/client/answers.js';
 import { reportIn } from '../api/status/own-report.js';
 import { formatHostPort, type HostPort } from '../basics/address.js';
-import { NODE_HEADER } from '../client/http-api.js';
+import { NODE_HEADER } from '../contract/http-api.js';
 import { nodeTokensOf } from '../network/envelope/authentication.js';
 import { TOPOLOGY_PATH } from '../network/envelope/paths.js';
 import type { DialTls } from '../network/transport/dialing.js';

@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks';
 import type { Session } from '../api/session/session.js';
 import type { SessionServer } from '../api/session/session-server.js';
 import type { WebSocketClass, WebSocketLike } from '../client/index.js';
-import { IN_PROCESS } from '../client/session-format.js';
+import { IN_PROCESS } from '../contract/session-format.js';
 import { MAX_HEAD_BYTES } from '../network/envelope/websocket-frame.js';
 
 /** Returns the WebSocket class for a node's own client. It passes the messages of a session in memory. */

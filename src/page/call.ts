@@ -1,5 +1,5 @@
 // The page's reads. Changes go through the client: see `changes.ts`.
-import { isFromNode } from '../client/http-api.js';
+import { isFromNode } from '../contract/http-api.js';
 import { recall, reloadWithoutData, remember } from './tab-storage.js';
 
 /** A read fails if no bytes arrive for this long. A large answer on a slow line may take longer in all. */

@@ -1,9 +1,9 @@
 // Every change goes through our client. Its deadlines keep a stalled node from applying a change after the page gave up.
 import { reasonIn } from '../client/doubt.js';
-import { ERROR_CODES } from '../client/error-codes.js';
 import { ClientError, NotReachable } from '../client/errors.js';
-import { NODE_HEADER } from '../client/http-api.js';
 import { connect, type Repram } from '../client/index.js';
+import { ERROR_CODES } from '../contract/error-codes.js';
+import { NODE_HEADER } from '../contract/http-api.js';
 import { callNode, NOT_RESPONDING, REPLACED, Refusal, reasonOf, urlOf } from './call.js';
 
 const NODE_URL = urlOf('').replace(/\/$/, '');

@@ -1,8 +1,8 @@
 import { isNodeEventKind, type NodeEvent } from '../api/events/node-event.js';
 import type { Overview } from '../api/status/overview-json.js';
 import { streamEvents } from '../client/connection/stream.js';
-import { ERROR_HEADER } from '../client/http-api.js';
 import { within } from '../client/time.js';
+import { ERROR_HEADER } from '../contract/http-api.js';
 import { callNode } from './call.js';
 
 /** The polling interval, and the shorter delay used after an event. */

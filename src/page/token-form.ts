@@ -1,4 +1,4 @@
-import { BEARER_TOKEN } from '../client/http-api.js';
+import { BEARER_TOKEN } from '../contract/http-api.js';
 import { forgetToken, hasToken, useToken } from './call.js';
 import { byId, set, setText } from './dom.js';
 

@@ -1,5 +1,5 @@
 import { orElse } from '../basics/error.js';
-import { isEncrypted } from '../client/http-api.js';
+import { isEncrypted } from '../contract/http-api.js';
 import { visible } from './dom.js';
 import { bytes } from './format.js';
 

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { printable } from '../../src/basics/text.js';
-import { parseDuration } from '../../src/client/http-api.js';
 import { OPTIONS, SETTING_NAMES } from '../../src/config/options.js';
 import { resolveConfig } from '../../src/config/resolve.js';
 import { similarNames } from '../../src/config/similar-names.js';
 import { flagOf, formatDuration, variableOf } from '../../src/config/value-types.js';
+import { parseDuration } from '../../src/contract/http-api.js';
 import { forAll } from '../support/property.js';
 
 const anyValue = fc.oneof(fc.string({ unit: 'binary' }), fc.string(), fc.integer().map(String), fc.float().map(String));

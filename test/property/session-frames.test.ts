@@ -3,7 +3,7 @@ import { describe, expect } from 'vitest';
 import { type CallAnswer, CallReader, type DecodedCall, encodeAnswers } from '../../src/api/session/frames.js';
 import type { Entry } from '../../src/basics/entry.js';
 import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/connection/session-frames.js';
-import { hasCodeInTag } from '../../src/client/session-format.js';
+import { hasCodeInTag } from '../../src/contract/session-format.js';
 import { writeFrameHead } from '../../src/network/envelope/websocket-frame.js';
 import { entityTag } from '../../src/store/entry-facts.js';
 import { encodeCalls } from '../contract/support/session-calls.js';

@@ -1,7 +1,7 @@
 import { JOB_CALLS } from '../../src/api/calls/job-calls.js';
 import { MEANT, METRICS_PATH, WATCH_PATH } from '../../src/api/calls/paths.js';
 import { VALUE_CALLS } from '../../src/api/calls/value-calls.js';
-import { DATA_PREFIX } from '../../src/client/http-api.js';
+import { DATA_PREFIX } from '../../src/contract/http-api.js';
 import {
   BOOTSTRAP_PATH,
   CLUSTER_PREFIX,

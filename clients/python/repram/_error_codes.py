@@ -1,4 +1,4 @@
-"""The error codes, which docs/reference/errors.md explains. A test compares them with src/client/error-codes.ts."""
+"""The error codes, which docs/reference/errors.md explains. A test compares them with src/contract/error-codes.ts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Converts long polls and their answers between HTTP and the format in src/client/session-format.ts."""
+"""Converts long polls and their answers between HTTP and the format in src/contract/session-format.ts."""
 
 from __future__ import annotations
 

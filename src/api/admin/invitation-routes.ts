@@ -1,6 +1,6 @@
 import { MAX_TOKEN_TEXT_BYTES } from '../../basics/limits.js';
-import { parseLifetime } from '../../client/http-api.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
+import { parseLifetime } from '../../contract/http-api.js';
 import { JOIN_PATH, JOIN_TOKEN_PATH } from '../../network/envelope/paths.js';
 import { replyJson, replyText } from '../../network/http/replies.js';
 import { flagIn } from '../../network/http/request-target.js';

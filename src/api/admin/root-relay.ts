@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { formatHostPort, type HostPort, sameHostPort } from '../../basics/address.js';
 import { setNewest } from '../../basics/bounded.js';
-import { ERROR_HEADER } from '../../client/http-api.js';
+import { ERROR_HEADER } from '../../contract/http-api.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
 import { type RawHeaders, RETRY, reply, replyText } from '../../network/http/replies.js';
 import { parseTarget, percentDecode } from '../../network/http/request-target.js';

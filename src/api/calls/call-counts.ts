@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http';
-import { CHANGE_PATH, DATA_PREFIX } from '../../client/http-api.js';
+import { CHANGE_PATH, DATA_PREFIX } from '../../contract/http-api.js';
 import type { Counter, Histogram, Metrics } from '../../ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { awakeMs } from '../../runtime/real-time.js';

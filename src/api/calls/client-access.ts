@@ -1,9 +1,9 @@
 import { timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { DATA_PREFIX, HEALTH_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { Scope } from '../../config/scope.js';
+import { DATA_PREFIX, HEALTH_PATH } from '../../contract/http-api.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../../network/envelope/paths.js';
 import { type AccessRefusal, shownToken, unauthorized } from '../../network/http/admin-access.js';
 import type { ClientTokens, Permission, TokenHolder } from '../../network/http/client-tokens.js';

@@ -1,5 +1,5 @@
 import { NO_BYTES } from '../../basics/entry.js';
-import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
+import { type RefusalCode, statusOfCode } from '../../contract/error-codes.js';
 import {
   type AsideTask,
   type Failure,

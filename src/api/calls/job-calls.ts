@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
-import { OPERATIONS } from '../../client/session-format.js';
 import type { Scope } from '../../config/scope.js';
+import { OPERATIONS } from '../../contract/session-format.js';
 import {
   type CallOf,
   type Increment,

@@ -1,7 +1,7 @@
 import { MAX_ID_BYTES, MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { listed } from '../../basics/text.js';
-import { MAX_WAIT_SECONDS, parseDuration } from '../../client/http-api.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
+import { MAX_WAIT_SECONDS, parseDuration } from '../../contract/http-api.js';
 import {
   isAttemptId,
   isQueueName,

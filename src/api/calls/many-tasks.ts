@@ -1,5 +1,5 @@
 // Runs a call for each task of a list. Each task gets the answer that it would have got in a request of its own.
-import { MAX_TASKS_PER_REQUEST } from '../../client/http-api.js';
+import { MAX_TASKS_PER_REQUEST } from '../../contract/http-api.js';
 import { MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { accept, type Parsed, refuse } from '../../runtime/text.js';
 import { isJsonObject, type JsonObject } from '../../wire/fields.js';

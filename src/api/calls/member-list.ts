@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { formatHostPort } from '../../basics/address.js';
-import { MEMBERS_HEADER } from '../../client/http-api.js';
+import { MEMBERS_HEADER } from '../../contract/http-api.js';
 import { isGone, isLive, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { RootList } from '../../gossip/peers/roots.js';
 import { isSettled } from '../../gossip/state/formation-states.js';

@@ -1,4 +1,4 @@
-import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
+import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../contract/http-api.js';
 
 export const LIVE_PATH = '/livez';
 export const METRICS_PATH = '/v1/metrics';

@@ -1,5 +1,5 @@
-import type { RefusalCode } from '../../client/error-codes.js';
 import type { Names, Scope } from '../../config/scope.js';
+import type { RefusalCode } from '../../contract/error-codes.js';
 import type { Checked } from './ttls.js';
 
 /** Ends an HTTP request that is malformed, or that names something outside its token's scope. `Router` answers it. */

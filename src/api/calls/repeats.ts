@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
-import { REQUEST_ID_PARAMETER } from '../../client/http-api.js';
+import { REQUEST_ID_PARAMETER } from '../../contract/http-api.js';
 import { isRandomId } from '../../jobs/calls.js';
 import { type Attempt, parseAttempt, REQUEST_ID_FIELD } from '../../network/http/attempts.js';
 import { DEADLINE_FIELD } from '../../network/http/deadlines.js';

@@ -1,5 +1,5 @@
-import { DEFAULT_TTL_SECONDS, EXACT_PREFIX, parseLifetime, TTL_HEADER } from '../../client/http-api.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
+import { DEFAULT_TTL_SECONDS, EXACT_PREFIX, parseLifetime, TTL_HEADER } from '../../contract/http-api.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { accept, quoted, refuse } from '../../runtime/text.js';
 import { MAX_HOLD_S } from '../../wire/conditional-change.js';

@@ -1,6 +1,6 @@
-import { OPERATIONS } from '../../client/session-format.js';
 import type { OnWritten } from '../../cluster/calls/plain-writes.js';
 import type { Names } from '../../config/scope.js';
+import { OPERATIONS } from '../../contract/session-format.js';
 import type { Attempt } from '../../network/http/attempts.js';
 import type { Permission } from '../../network/http/client-tokens.js';
 import { answerToChange, type ChangeAnswer, OVER_SHARE_TEXT, refusedChange } from '../../network/http/conditions.js';

@@ -2,6 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { z } from 'zod';
 import { RepramError } from '../../basics/error.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { KeyPaths, unsendableKeyText } from '../../client/key-paths.js';
+import { UpstreamCheck } from '../../client/upstream.js';
 import {
   CREATED_AT_HEADER,
   CUT_OFF_HEADER,
@@ -16,9 +18,7 @@ import {
   READY_PATH,
   REMAINING_TTL_HEADER,
   retryAfterMs,
-} from '../../client/http-api.js';
-import { KeyPaths, unsendableKeyText } from '../../client/key-paths.js';
-import { UpstreamCheck } from '../../client/upstream.js';
+} from '../../contract/http-api.js';
 import {
   BEGIN_PATH,
   DRAIN_PATH,

@@ -2,7 +2,10 @@ import { durationText } from '../../basics/duration.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { isName, printable } from '../../basics/text.js';
-import { codeOfRefusal } from '../../client/error-codes.js';
+import { type Reply, STORED, unidentifiedText } from '../../client/upstream.js';
+import { bearerToken } from '../../config/tokens.js';
+import { LIFETIME_FORM } from '../../config/value-types.js';
+import { codeOfRefusal } from '../../contract/error-codes.js';
 import {
   DATA_PREFIX,
   ERROR_HEADER,
@@ -14,10 +17,7 @@ import {
   parseLifetime,
   parseNodeUrl,
   refusalText,
-} from '../../client/http-api.js';
-import { type Reply, STORED, unidentifiedText } from '../../client/upstream.js';
-import { bearerToken } from '../../config/tokens.js';
-import { LIFETIME_FORM } from '../../config/value-types.js';
+} from '../../contract/http-api.js';
 import { pathSegment } from '../../network/envelope/paths.js';
 import type { HttpAnswer, HttpCall, HttpStream } from '../../network/requests/http-call.js';
 import { certificateFault, isTlsFault } from '../../network/tls/certificate-faults.js';

@@ -3,6 +3,8 @@ import type { Socket } from 'node:net';
 import { type Entry, NO_BYTES } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { ownedText } from '../../basics/text.js';
+import type { Scope } from '../../config/scope.js';
+import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import {
   CREATED_AT_HEADER,
   CURRENT_PARAMETER,
@@ -19,9 +21,7 @@ import {
   TTL_HEADER,
   UNCONFIRMED_PARAMETER,
   WEAK_HEADER,
-} from '../../client/http-api.js';
-import type { Scope } from '../../config/scope.js';
-import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
+} from '../../contract/http-api.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import type { UnreadAnswers } from '../../network/http/answers.js';
 import { mayFailOverIn } from '../../network/http/attempts.js';

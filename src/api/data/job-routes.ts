@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
-import type { RefusalCode } from '../../client/error-codes.js';
 import type { Scope } from '../../config/scope.js';
+import type { RefusalCode } from '../../contract/error-codes.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import { inLists } from '../../jobs/call-lists.js';
 import { type CallOf, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../jobs/calls.js';

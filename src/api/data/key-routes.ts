@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
-import { CURRENT_PARAMETER } from '../../client/http-api.js';
 import type { Scope } from '../../config/scope.js';
+import { CURRENT_PARAMETER } from '../../contract/http-api.js';
 import type { BodyParts } from '../../network/http/answers.js';
 import {
   BASE_HEADERS,

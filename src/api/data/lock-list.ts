@@ -2,7 +2,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { isLock } from '../../basics/version.js';
 import { claimIn, holdingOf, valueText } from '../../client/claim-text.js';
-import { isEncrypted } from '../../client/http-api.js';
+import { isEncrypted } from '../../contract/http-api.js';
 import type { KeyQuery, Store } from '../../ports/store.js';
 import { ownKeys } from '../../replication/member-lookups.js';
 import { endOfTurn } from '../../runtime/real-time.js';

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
-import { CURRENT_PARAMETER } from '../../client/http-api.js';
 import type { Scope } from '../../config/scope.js';
+import { CURRENT_PARAMETER } from '../../contract/http-api.js';
 import { BASE_HEADERS, corsHeaders, replyMethodNotAllowed, replyRemoved } from '../../network/http/replies.js';
 import { flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
 import { accept, type Parsed, refuse } from '../../runtime/text.js';

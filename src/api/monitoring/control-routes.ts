@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { orElse } from '../../basics/error.js';
-import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
+import { HEALTH_PATH, READY_PATH } from '../../contract/http-api.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../../network/envelope/paths.js';
 import { timeHeaders } from '../../network/http/deadlines.js';

@@ -1,5 +1,5 @@
-import { ERROR_HEADER, NODE_HEADER } from '../../client/http-api.js';
 import type { NodeConfig } from '../../config/node-config.js';
+import { ERROR_HEADER, NODE_HEADER } from '../../contract/http-api.js';
 import { CLUSTER_PREFIX } from '../../network/envelope/paths.js';
 import { VERSION } from '../../runtime/version.js';
 import { openPathsOf } from '../calls/client-access.js';

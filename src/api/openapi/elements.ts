@@ -1,4 +1,4 @@
-import { ERROR_CODES } from '../../client/error-codes.js';
+import { ERROR_CODES } from '../../contract/error-codes.js';
 import {
   CREATED_AT_HEADER,
   DEADLINE_HEADER,
@@ -9,7 +9,7 @@ import {
   REQUEST_ID_HEADER,
   SIZE_HEADER,
   WEAK_HEADER,
-} from '../../client/http-api.js';
+} from '../../contract/http-api.js';
 import { REQUEST_ID_FORM } from '../../network/http/attempts.js';
 import { DEADLINE_FORM } from '../../network/http/deadlines.js';
 import { IDEMPOTENCY_KEY_HEADER } from '../calls/repeats.js';

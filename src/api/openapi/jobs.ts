@@ -1,4 +1,4 @@
-import { TTL_HEADER } from '../../client/http-api.js';
+import { TTL_HEADER } from '../../contract/http-api.js';
 import { MAX_ERROR_BYTES, MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { JOB_CALLS, type JobRoute } from '../calls/job-calls.js';
 import { PARAMETERS, type ParameterName } from '../calls/job-parameters.js';

@@ -1,5 +1,5 @@
-import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
-import { SESSION_PATH } from '../../client/session-format.js';
+import { HEALTH_PATH, READY_PATH } from '../../contract/http-api.js';
+import { SESSION_PATH } from '../../contract/session-format.js';
 import { TOPOLOGY_PATH } from '../../network/envelope/paths.js';
 import {
   EVENTS_PATH,

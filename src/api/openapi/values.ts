@@ -1,4 +1,6 @@
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../basics/limits.js';
+import type { NodeConfig } from '../../config/node-config.js';
+import { formatDuration, LIFETIME_FORM } from '../../config/value-types.js';
 import {
   CHANGE_PATH,
   CREATED_AT_HEADER,
@@ -13,9 +15,7 @@ import {
   TTL_HEADER,
   UNCONFIRMED_PARAMETER,
   WEAK_HEADER,
-} from '../../client/http-api.js';
-import type { NodeConfig } from '../../config/node-config.js';
-import { formatDuration, LIFETIME_FORM } from '../../config/value-types.js';
+} from '../../contract/http-api.js';
 import { MAX_INLINE_BYTES } from '../calls/inline-values.js';
 import { KEYS_PATH, LOCKS_PATH, READ_PATH, WATCH_PATH } from '../calls/paths.js';
 import { ABOUT_EXACT } from '../calls/ttls.js';

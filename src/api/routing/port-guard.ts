@@ -1,10 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
-import { HEALTH_PATH } from '../../client/http-api.js';
 import { ipOf } from '../../config/address-ranges.js';
 import { hasRootListSource, hasSeeds } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
+import { HEALTH_PATH } from '../../contract/http-api.js';
 import { isSettled } from '../../gossip/state/formation-states.js';
 import {
   BOOTSTRAP_PATH,

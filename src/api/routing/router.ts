@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
-import { SESSION_PATH } from '../../client/session-format.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { type Names, Scope } from '../../config/scope.js';
+import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../contract/http-api.js';
+import { SESSION_PATH } from '../../contract/session-format.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import type { Omega } from '../../host/omega-io/create-omega.js';

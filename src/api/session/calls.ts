@@ -9,7 +9,7 @@ import {
   MEMBERS_STATUS,
   OPERATIONS,
   TIME_STATUS,
-} from '../../client/session-format.js';
+} from '../../contract/session-format.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import { type ChangeAnswer, ifMatching } from '../../network/http/conditions.js';
 import { clusterIdOf, parseDeadline } from '../../network/http/deadlines.js';

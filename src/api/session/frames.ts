@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import type { Entry } from '../../basics/entry.js';
-import { codeOfStatus, type RefusalCode } from '../../client/error-codes.js';
-import { LATE_STATUS } from '../../client/http-api.js';
-import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES, TIME_STATUS } from '../../client/session-format.js';
+import { codeOfStatus, type RefusalCode } from '../../contract/error-codes.js';
+import { LATE_STATUS } from '../../contract/http-api.js';
+import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES, TIME_STATUS } from '../../contract/session-format.js';
 import { MAX_HEAD_BYTES } from '../../network/envelope/websocket-frame.js';
 import { entityTag, remainingSeconds } from '../../store/entry-facts.js';
 import type { PresentValue } from '../../wire/conditional-change.js';

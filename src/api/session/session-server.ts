@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js';
+import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../contract/session-format.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from '../../network/http/forwarding.js';
 import { clientAddress, type RequestAdmission } from '../../network/http/request-admission.js';

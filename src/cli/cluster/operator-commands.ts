@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { parseDuration } from '../../client/http-api.js';
+import { parseDuration } from '../../contract/http-api.js';
 import { addClientOptions, MAX_TIMEOUT_MS } from '../client-options.js';
 import type { Lazily, Run } from '../io.js';
 import { FORCE_HINT, unlessRefused } from './operator-options.js';

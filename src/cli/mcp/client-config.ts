@@ -1,10 +1,10 @@
 import { realpathSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
-import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../../client/http-api.js';
 import { OPTIONS, SETTING_NAMES } from '../../config/options.js';
 import { CONFIG_VARIABLE, type ConfigInput } from '../../config/sources.js';
 import { itemsOf, variableOf } from '../../config/value-types.js';
 import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../../config/variables.js';
+import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../../contract/http-api.js';
 import { type CliIo, say } from '../io.js';
 
 /** A variable that `mcp` reads, and the flag that can replace it. */

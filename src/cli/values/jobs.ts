@@ -2,7 +2,6 @@ import type { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { readableBytes } from '../../client/entry.js';
 import { hasCode, secretNeeded } from '../../client/errors.js';
-import { isEncrypted } from '../../client/http-api.js';
 import type {
   Added,
   AddManyOptions,
@@ -13,6 +12,7 @@ import type {
   TaskProgress,
   TaskStatus,
 } from '../../client/types.js';
+import { isEncrypted } from '../../contract/http-api.js';
 import { quoted } from '../../runtime/text.js';
 import { type ClientFlags, print, printResult } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';

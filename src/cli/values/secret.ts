@@ -1,5 +1,5 @@
-import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../../client/http-api.js';
 import { createSecret } from '../../client/secrets.js';
+import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../../contract/http-api.js';
 import { unwritable } from '../../omega/ports.js';
 import { writeNew } from '../../runtime/file-writes.js';
 import { platformCode } from '../../runtime/platform-code.js';

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
 import { formatDuration } from '../../config/value-types.js';
+import { DEFAULT_TTL_SECONDS } from '../../contract/http-api.js';
 import { addAccessOptions, addClientOptions, addUrlOptions, timeoutMs, upTo } from '../client-options.js';
 import { pathOption } from '../help/help.js';
 import type { Lazily } from '../io.js';

@@ -1,8 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { fittedName, MAX_NAME_BYTES } from '../../client/fitted-name.js';
-import { parseDuration, parseLifetime } from '../../client/http-api.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
+import { parseDuration, parseLifetime } from '../../contract/http-api.js';
 import { CliOption } from '../help/help.js';
 
 export function seconds(text: string): number {

@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process';
 import { printable } from '../../basics/text.js';
 import { secretNeeded } from '../../client/errors.js';
-import { isEncrypted } from '../../client/http-api.js';
 import type { HeldTask } from '../../client/jobs/task.js';
 import type { Queue, Task } from '../../client/types.js';
+import { isEncrypted } from '../../contract/http-api.js';
 import { quoted, reasonOf } from '../../runtime/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';

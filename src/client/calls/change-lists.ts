@@ -1,4 +1,5 @@
 import { orElse } from '../../basics/error.js';
+import { CHANGE_PATH } from '../../contract/http-api.js';
 import { sizeOf } from '../arguments.js';
 import { type EarlierAttempt, isLocal, kindOf, type ListCall, type NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
@@ -8,7 +9,6 @@ import { assumedTtl } from '../connection/unconfirmed-writes.js';
 import { mayHaveChanged } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { isInterruption, OutcomeUnknown } from '../errors.js';
-import { CHANGE_PATH } from '../http-api.js';
 import { inlineJson, jsonIn } from '../json-answers.js';
 import { randomHex } from '../secrets.js';
 import { infoOf } from './keys.js';

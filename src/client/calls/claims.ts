@@ -1,3 +1,4 @@
+import { IF_ABSENT } from '../../contract/session-format.js';
 import { dataPath, jsonOf, tagOf, waitingMs } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
@@ -6,7 +7,6 @@ import { ReadEntry } from '../entry.js';
 import { OutcomeUnknown } from '../errors.js';
 import { whileMajority } from '../overrun.js';
 import { randomId } from '../query.js';
-import { IF_ABSENT } from '../session-format.js';
 import { unlessAborted, within } from '../time.js';
 import { askedTtl, lifetime } from '../ttls.js';
 import type { Claim, ClaimOptions, Decided, Entry } from '../types.js';

@@ -1,10 +1,10 @@
+import { UNCONFIRMED_PARAMETER } from '../../contract/http-api.js';
+import { IF_ABSENT } from '../../contract/session-format.js';
 import { dataPath, flag, type RequestBody } from '../arguments.js';
 import { type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
-import { UNCONFIRMED_PARAMETER } from '../http-api.js';
-import { IF_ABSENT } from '../session-format.js';
 import { type AskedTtl, checkExact, secondsIn, type TtlWarnings } from '../ttls.js';
 import type { Decided, ForceOptions, HoldOptions } from '../types.js';
 import { ChangeLists } from './change-lists.js';

@@ -1,7 +1,7 @@
+import type { ErrorCode } from '../../contract/error-codes.js';
 import { ASYNC_DISPOSE, type Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { AGAIN_MS } from '../connection/retry-policy.js';
-import type { ErrorCode } from '../error-codes.js';
 import { ClaimLost, mayPassSoon, withCode } from '../errors.js';
 import { later, laterOn, pause, within } from '../time.js';
 import type { Claim, Decided } from '../types.js';

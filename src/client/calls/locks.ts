@@ -1,8 +1,8 @@
+import { LOCKS_PATH } from '../../contract/http-api.js';
 import { claimIn, holdingOf } from '../claim-text.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ValueMetadata } from '../connection/stream.js';
 import { readableBytes } from '../entry.js';
-import { LOCKS_PATH } from '../http-api.js';
 import { jsonIn } from '../json-answers.js';
 import type { LockInfo } from '../types.js';
 import type { ListQuery } from './keys.js';

@@ -1,8 +1,8 @@
+import { OPERATIONS } from '../../contract/session-format.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { jsonIn } from '../json-answers.js';
 import { queryOf, randomId } from '../query.js';
-import { OPERATIONS } from '../session-format.js';
 
 /** How long a node has to answer, beyond the wait. A claim can do without the line, so this is short. */
 const ANSWER_MS = 500;

@@ -1,8 +1,8 @@
+import { IF_ABSENT } from '../../contract/session-format.js';
 import { fullJitterMs } from '../../ports/backoff.js';
 import { KEEP_TTL } from '../../wire/conditional-change.js';
 import { dataPath } from '../arguments.js';
 import { BadUsage } from '../errors.js';
-import { IF_ABSENT } from '../session-format.js';
 import { pause, platformRng, unlessAborted, within } from '../time.js';
 import { type AskedTtl, askedTtl, askedTtlOrKeep } from '../ttls.js';
 import type { Entry, Updated, UpdateOptions, Updater } from '../types.js';

@@ -1,7 +1,7 @@
+import { OPERATIONS } from '../../contract/session-format.js';
 import { unconfirmedAfter } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { isPassing, NotReachable, Refused, unreachable } from '../errors.js';
-import { OPERATIONS } from '../session-format.js';
 import { orNothing, pause } from '../time.js';
 import { Attempt } from './attempt.js';
 import { type CallStep, type CallTerms, type Due, type In, nextCall, type Progress, startCall } from './call-state.js';

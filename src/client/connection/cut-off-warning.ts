@@ -1,4 +1,4 @@
-import { HEALTH_PATH } from '../http-api.js';
+import { HEALTH_PATH } from '../../contract/http-api.js';
 import { kindOf, type NodeRequest } from './node-request.js';
 
 /** The least time between two warnings. */

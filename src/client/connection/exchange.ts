@@ -1,5 +1,5 @@
+import { MAX_MOVES, mayMove } from '../../contract/http-api.js';
 import type { RequestBody } from '../arguments.js';
-import { MAX_MOVES, mayMove } from '../http-api.js';
 
 /** The part of a `Response` that the client reads. */
 export interface HttpReply extends Pick<Response, 'status' | 'redirected' | 'url'> {

@@ -1,6 +1,4 @@
 import { orElse } from '../../basics/error.js';
-import { type ClientAnswer, factsIn, whole } from '../entry.js';
-import { refusal, tooOld, unknownCall, unsendableKey } from '../errors.js';
 import {
   CLUSTER_ID_HEADER,
   CLUSTER_TIME_HEADER,
@@ -16,9 +14,11 @@ import {
   READY_PATH,
   REQUEST_ID_PARAMETER,
   WEAK_HEADER,
-} from '../http-api.js';
+} from '../../contract/http-api.js';
+import { MAX_BODY_BYTES } from '../../contract/session-format.js';
+import { type ClientAnswer, factsIn, whole } from '../entry.js';
+import { refusal, tooOld, unknownCall, unsendableKey } from '../errors.js';
 import { KeyPaths } from '../key-paths.js';
-import { MAX_BODY_BYTES } from '../session-format.js';
 import { everyTick, noAnswerWithin, within } from '../time.js';
 import { UpstreamCheck } from '../upstream.js';
 import type { Attempt } from './attempt.js';

@@ -1,7 +1,7 @@
+import { HEALTH_PATH } from '../../contract/http-api.js';
+import { BY_HTTP } from '../../contract/session-format.js';
 import type { ClientAnswer } from '../entry.js';
 import { isInterruption, mayHaveHappened, Refused, unreachable } from '../errors.js';
-import { HEALTH_PATH } from '../http-api.js';
-import { BY_HTTP } from '../session-format.js';
 import { Slots } from '../slots.js';
 import { noAnswerWithin, TimeUp, unlessAborted, within } from '../time.js';
 import { Attempt } from './attempt.js';

@@ -1,6 +1,6 @@
+import { HEALTH_PATH } from '../../contract/http-api.js';
 import type { ClientAnswer } from '../entry.js';
 import { hasCode } from '../errors.js';
-import { HEALTH_PATH } from '../http-api.js';
 import { onAbort, pause } from '../time.js';
 import type { Link } from './link.js';
 import type { NodeRequest } from './node-request.js';

@@ -1,5 +1,5 @@
 import { orElse } from '../../basics/error.js';
-import { parseNodeUrl } from '../http-api.js';
+import { parseNodeUrl } from '../../contract/http-api.js';
 
 /** Nodes send about 2 KiB at most. */
 const MAX_CHARS = 4096;

@@ -1,5 +1,5 @@
+import { DISCOVER_VARIABLE } from '../../contract/http-api.js';
 import { hasCode } from '../errors.js';
-import { DISCOVER_VARIABLE } from '../http-api.js';
 import { later } from '../time.js';
 import { DirectUrls, type Lookup } from './direct-urls.js';
 import type { Link } from './link.js';

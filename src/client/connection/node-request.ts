@@ -1,7 +1,7 @@
+import { CURRENT_PARAMETER, LOCKS_PATH } from '../../contract/http-api.js';
+import { OPERATIONS } from '../../contract/session-format.js';
 import type { RequestBody } from '../arguments.js';
 import type { ClientAnswer } from '../entry.js';
-import { CURRENT_PARAMETER, LOCKS_PATH } from '../http-api.js';
-import { OPERATIONS } from '../session-format.js';
 import type { Stopwatch } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
 import type { Deadline } from './deadlines.js';

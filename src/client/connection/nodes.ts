@@ -1,6 +1,6 @@
+import { HEALTH_PATH, parseNodeUrl } from '../../contract/http-api.js';
 import type { ClientAnswer } from '../entry.js';
 import { BadUsage, hasCode, isInterruption, isPassing, NotReachable, Refused } from '../errors.js';
-import { HEALTH_PATH, parseNodeUrl } from '../http-api.js';
 import { orNothing, TimeUp, unlessAborted } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';

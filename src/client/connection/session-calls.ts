@@ -1,8 +1,8 @@
+import { CURRENT_READ, MAX_BODY_BYTES, OPERATIONS } from '../../contract/session-format.js';
 import { KEEP_TTL } from '../../wire/conditional-change.js';
 import type { RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { type Refused, refusalOf } from '../errors.js';
-import { CURRENT_READ, MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
 import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
 import { type NodeRequest, waitMsOf } from './node-request.js';
 import type { SessionAnswer, SessionCall } from './session-frames.js';

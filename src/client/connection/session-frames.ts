@@ -1,5 +1,5 @@
+import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES } from '../../contract/session-format.js';
 import type { RequestBody } from '../arguments.js';
-import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES } from '../session-format.js';
 
 /** The options of a call on a value. A session sends them as the call's mode. */
 export interface Marks {

@@ -1,7 +1,5 @@
 import { resolvable } from '../../basics/promises.js';
-import { type Question, Questions } from '../../ports/questions.js';
-import { isArrayBuffer } from '../arguments.js';
-import { LATE_STATUS } from '../http-api.js';
+import { LATE_STATUS } from '../../contract/http-api.js';
 import {
   IN_PROCESS,
   MAX_BATCH_BYTES,
@@ -9,7 +7,9 @@ import {
   OPERATIONS,
   SESSION_PATH,
   TIME_STATUS,
-} from '../session-format.js';
+} from '../../contract/session-format.js';
+import { type Question, Questions } from '../../ports/questions.js';
+import { isArrayBuffer } from '../arguments.js';
 import { every, noAnswerWithin, onAbort, platformClock, startTimeout, unlessAborted } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
 import { DROPPED_MS, type Liveness, STALE_MS, TICK_MS, type Unresponsive } from './liveness.js';

@@ -1,4 +1,4 @@
-import { BY_HTTP, IN_PROCESS, MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
+import { BY_HTTP, IN_PROCESS, MAX_BODY_BYTES, OPERATIONS } from '../../contract/session-format.js';
 import type { WebSocketClass } from '../types.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';

@@ -1,4 +1,4 @@
-import { dataIn, eventsIn, isFromNode } from '../http-api.js';
+import { dataIn, eventsIn, isFromNode } from '../../contract/http-api.js';
 import type { InlineValue } from '../json-answers.js';
 import { onAbort } from '../time.js';
 

@@ -1,5 +1,5 @@
 import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
-import { DEFAULT_TTL_SECONDS } from '../http-api.js';
+import { DEFAULT_TTL_SECONDS } from '../../contract/http-api.js';
 import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
 
 /** With the longest keys, a full table takes about 20 MiB. */

@@ -1,3 +1,4 @@
+import { MAX_TASKS_PER_REQUEST } from '../../contract/http-api.js';
 import { checkOptions, delayText, taskId, wholeNumber } from '../arguments.js';
 import { reasonIn } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
@@ -11,7 +12,6 @@ import {
   outOfTime,
   TasksNotAdded,
 } from '../errors.js';
-import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
 import { jsonIn } from '../json-answers.js';
 import { type Parameters, queryOf, randomId } from '../query.js';
 import { type AskedTtl, askedTtl, optionalLifetime, wantsExact } from '../ttls.js';

@@ -1,3 +1,4 @@
+import { MAX_TASKS_PER_REQUEST } from '../../contract/http-api.js';
 import { sizeOf } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
@@ -5,7 +6,6 @@ import { canShareWork } from '../connection/platform.js';
 import { mayHaveChanged } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { isInterruption, OutcomeUnknown, Refused, refusalOf } from '../errors.js';
-import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
 import { inlineJson, jsonIn } from '../json-answers.js';
 import { onAbort, type Stopwatch } from '../time.js';
 import { MAX_TASK_BYTES } from './content.js';

@@ -1,9 +1,9 @@
 import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
+import { isEncrypted } from '../../contract/http-api.js';
 import { bodyOf, type RequestBody, sizeOf } from '../arguments.js';
 import { type Cipher, OVERHEAD_BYTES } from '../cipher.js';
 import { Content } from '../entry.js';
 import { TooLarge } from '../errors.js';
-import { isEncrypted } from '../http-api.js';
 import { type InlineValue, inlineBytes } from '../json-answers.js';
 import type { TaskContent, TaskProgress, TaskResult } from '../types.js';
 import { messageOf, withCauses } from './error-text.js';

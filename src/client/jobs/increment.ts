@@ -1,3 +1,4 @@
+import { OPERATIONS } from '../../contract/session-format.js';
 import { dataPath, wholeNumber } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
@@ -5,7 +6,6 @@ import type { ClientAnswer } from '../entry.js';
 import { outOfTime } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { queryOf } from '../query.js';
-import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
 import { askedTtl, secondsIn, type TtlWarnings } from '../ttls.js';
 import type { Count, IncrementOptions } from '../types.js';

@@ -1,10 +1,10 @@
+import { OPERATIONS } from '../../contract/session-format.js';
 import type { Cipher } from '../cipher.js';
 import type { Closers } from '../closing.js';
 import type { JobCall, NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import type { Parameters } from '../query.js';
-import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
 import type { TtlWarnings } from '../ttls.js';
 import type { Grace } from './grace.js';

@@ -1,7 +1,7 @@
+import { OPERATIONS } from '../../contract/session-format.js';
 import type { Nodes } from '../connection/nodes.js';
 import { jsonIn } from '../json-answers.js';
 import { queryOf } from '../query.js';
-import { OPERATIONS } from '../session-format.js';
 import type { QueueInfo, QueueStats, QueuesOptions } from '../types.js';
 
 export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running' | 'delayed' | 'expired'> {

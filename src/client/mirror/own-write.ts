@@ -1,6 +1,6 @@
+import { OPERATIONS } from '../../contract/session-format.js';
 import { isChange, type NodeRequest } from '../connection/node-request.js';
 import type { ClientAnswer } from '../entry.js';
-import { OPERATIONS } from '../session-format.js';
 import { stopwatch } from '../time.js';
 import type { Copy } from './copy.js';
 import type { Hint } from './refresh.js';

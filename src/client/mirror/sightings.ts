@@ -1,8 +1,8 @@
 import { compareKeys } from '../../basics/text.js';
+import { OPERATIONS } from '../../contract/session-format.js';
 import { headInfo, infoOf, type KeyListPage } from '../calls/keys.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { ClientAnswer } from '../entry.js';
-import { OPERATIONS } from '../session-format.js';
 import type { Change } from '../types.js';
 import type { Copy } from './copy.js';
 import type { Hint } from './refresh.js';

@@ -1,4 +1,4 @@
-import { REQUEST_ID_HEADER } from '../../client/http-api.js';
+import { REQUEST_ID_HEADER } from '../../contract/http-api.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { type RequestId, readRequestId } from '../../wire/request-id.js';
 import { type Deadline, parseDeadline } from './deadlines.js';

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
-import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
+import { type RefusalCode, statusOfCode } from '../../contract/error-codes.js';
 import type { Weakness } from '../../ports/uplink.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';

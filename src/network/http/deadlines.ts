@@ -1,4 +1,4 @@
-import { CLUSTER_ID_HEADER, CLUSTER_TIME_HEADER, DEADLINE_HEADER, ENCLAVE_HEADER } from '../../client/http-api.js';
+import { CLUSTER_ID_HEADER, CLUSTER_TIME_HEADER, DEADLINE_HEADER, ENCLAVE_HEADER } from '../../contract/http-api.js';
 import { type ClusterClock, LATEST_MS } from '../../ports/cluster-clock.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 

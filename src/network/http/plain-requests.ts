@@ -1,5 +1,5 @@
 import { ownedText } from '../../basics/text.js';
-import { MEMBERS_HEADER, TTL_HEADER } from '../../client/http-api.js';
+import { MEMBERS_HEADER, TTL_HEADER } from '../../contract/http-api.js';
 import type { Condition } from '../../wire/conditional-change.js';
 import { mayBeBrowser } from './admin-access.js';
 import { type Attempt, parseAttempt, REQUEST_ID_FIELD } from './attempts.js';

@@ -1,7 +1,8 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import { formatHostPort, type HostPort } from '../../basics/address.js';
 import { faultOf } from '../../basics/error.js';
-import { codeOfStatus, type ErrorCode, type RefusalCode, statusOfCode } from '../../client/error-codes.js';
+import { KEEP_ALIVE_HINT_S } from '../../config/keep-alive.js';
+import { codeOfStatus, type ErrorCode, type RefusalCode, statusOfCode } from '../../contract/error-codes.js';
 import {
   CLUSTER_ID_HEADER,
   CLUSTER_TIME_HEADER,
@@ -17,8 +18,7 @@ import {
   SIZE_HEADER,
   TTL_HEADER,
   WEAK_HEADER,
-} from '../../client/http-api.js';
-import { KEEP_ALIVE_HINT_S } from '../../config/keep-alive.js';
+} from '../../contract/http-api.js';
 import type { Log } from '../../ports/ports.js';
 import { jsonLine } from '../../runtime/text.js';
 import { VERSION } from '../../runtime/version.js';

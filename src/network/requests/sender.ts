@@ -1,6 +1,6 @@
 import http, { type Agent, type IncomingMessage } from 'node:http';
-import { FAILURES } from '../../client/http-api.js';
 import { checkServerIdentity } from '../../client/server-identity.js';
+import { FAILURES } from '../../contract/http-api.js';
 import { isProxyError } from '../transport/proxy-error.js';
 import type { HttpCall, HttpOptions, HttpStream } from './http-call.js';
 import type { TunnelOptions } from './proxied.js';

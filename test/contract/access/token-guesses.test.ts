@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { RateLimiter } from '../../../src/network/http/request-admission.js';
 import { ask } from '../support/ask.js';
 import { waitUntil } from '../support/mux-world.js';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { DataRoutes } from '../../../src/api/data/data-routes.js';
 import { BadUsage, connect } from '../../../src/client/index.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { callTool } from '../../support/call-tool.js';
 import { ask } from '../support/ask.js';

@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import { afterAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, type Repram } from '../../../src/client/index.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { Writer } from '../../../src/replication/writes/writer.js';
 import { requestText } from '../hostile/input.js';
 import { RawConnection, statusOf } from '../support/raw-connection.js';

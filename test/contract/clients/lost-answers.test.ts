@@ -3,7 +3,7 @@ import { WebSocket } from 'ws';
 import LimitStore from '../../../src/adapters/express-rate-limit.js';
 import { readAnswers } from '../../../src/client/connection/session-frames.js';
 import { connect, type Repram } from '../../../src/client/index.js';
-import { TIME_STATUS } from '../../../src/client/session-format.js';
+import { TIME_STATUS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { BY_HTTP, OPERATIONS } from '../../../src/client/session-format.js';
+import { BY_HTTP, OPERATIONS } from '../../../src/contract/session-format.js';
 import { ask } from '../support/ask.js';
 import { startReplaced } from '../support/replaced-node.js';
 import { encodeCalls } from '../support/session-calls.js';

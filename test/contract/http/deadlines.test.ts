@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json, metric } from '../support/ask.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { failure } from '../../../src/api/calls/job-answers.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { answerToChange } from '../../../src/network/http/conditions.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask } from '../support/ask.js';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { JOB_CALLS } from '../../../src/api/calls/job-calls.js';
 import { VALUE_CALLS } from '../../../src/api/calls/value-calls.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { ask, json } from '../support/ask.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';
 import { TreeNodes } from '../support/tree-nodes.js';

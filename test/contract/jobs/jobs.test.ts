@@ -3,7 +3,7 @@ import { request as httpRequest } from 'node:http';
 import { text as textOf } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { RESERVED_PREFIX } from '../../../src/basics/reserved-keys.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { MAX_TASK_BYTES } from '../../../src/jobs/calls.js';
 import { metric } from '../support/ask.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { JOB_CALLS } from '../../../src/api/calls/job-calls.js';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
 import { connect } from '../../../src/client/index.js';
-import { IF_ABSENT, OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
+import { IF_ABSENT, OPERATIONS } from '../../../src/contract/session-format.js';
 import { ClaimTurns } from '../../../src/jobs/waiting/claim-turns.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { callTool } from '../../support/call-tool.js';

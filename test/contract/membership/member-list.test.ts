@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PlainRoutes } from '../../../src/api/data/data-routes.js';
-import { MEMBERS_STATUS, OPERATIONS } from '../../../src/client/session-format.js';
+import { MEMBERS_STATUS, OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask } from '../support/ask.js';
 import { startReplaced } from '../support/replaced-node.js';

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import { ApiClient } from '../../../src/api/client/api-client.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
 import { requestText } from '../hostile/input.js';
 import { ask, json } from '../support/ask.js';

@@ -6,7 +6,7 @@ import { code, table } from '../../support/markdown.js';
 
 /** The meanings are comments, so that they add nothing to the client's bundle. */
 const MEANINGS: ReadonlyMap<string, string> = new Map(
-  [...readFileSync('src/client/error-codes.ts', 'utf8').matchAll(/\/\*\* (.+) \*\/\s+(\w+): \{/g)].map(
+  [...readFileSync('src/contract/error-codes.ts', 'utf8').matchAll(/\/\*\* (.+) \*\/\s+(\w+): \{/g)].map(
     ([, meaning = '', name = '']) => [name, meaning],
   ),
 );

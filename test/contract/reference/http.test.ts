@@ -9,7 +9,7 @@ import { REFUSALS } from '../../../src/api/openapi/elements.js';
 import { JOB_PATHS } from '../../../src/api/openapi/jobs.js';
 import { STATE_PATHS } from '../../../src/api/openapi/state.js';
 import { valuePaths } from '../../../src/api/openapi/values.js';
-import { DATA_PREFIX, DEADLINE_HEADER, REQUEST_ID_HEADER, TTL_HEADER } from '../../../src/client/http-api.js';
+import { DATA_PREFIX, DEADLINE_HEADER, REQUEST_ID_HEADER, TTL_HEADER } from '../../../src/contract/http-api.js';
 import { expectGenerated } from '../../support/manual.js';
 import { code, codes, paragraph, table, unique } from '../../support/markdown.js';
 import { configOf } from '../../unit/config/input.js';

@@ -3,7 +3,7 @@ import { WebSocket as PlatformWebSocket } from 'undici';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { connect, type Repram } from '../../../src/client/index.js';
-import { MAX_BODY_BYTES } from '../../../src/client/session-format.js';
+import { MAX_BODY_BYTES } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { listening } from '../../support/listening.js';
 import { metric } from '../support/ask.js';

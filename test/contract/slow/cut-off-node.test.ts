@@ -3,7 +3,7 @@ import { createConnection } from 'node:net';
 import { afterAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { metric } from '../support/ask.js';
 import { startDivided } from '../support/divided-nodes.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';

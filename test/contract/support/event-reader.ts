@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import type { StreamEvent } from '../../../src/api/events/node-event.js';
-import { dataIn, eventsIn } from '../../../src/client/http-api.js';
+import { dataIn, eventsIn } from '../../../src/contract/http-api.js';
 
 /** Reads events one at a time from `GET /v1/events` or another event stream. */
 export class EventReader {

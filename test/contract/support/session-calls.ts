@@ -9,7 +9,7 @@ import {
   type SessionCall,
 } from '../../../src/client/connection/session-frames.js';
 import { type ConnectOptions, connect, type Repram } from '../../../src/client/index.js';
-import { SESSION_PATH } from '../../../src/client/session-format.js';
+import { SESSION_PATH } from '../../../src/contract/session-format.js';
 import { metric } from './ask.js';
 
 export function encodeCalls(calls: readonly (readonly [id: number, call: SessionCall])[]): Uint8Array<ArrayBuffer> {

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { PlainRoutes } from '../../../src/api/data/data-routes.js';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
-import { CURRENT_READ, OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
 import { Lookups } from '../../../src/cluster/calls/lookups.js';
 import { PlainWrites } from '../../../src/cluster/calls/plain-writes.js';
+import { CURRENT_READ, OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
 import { TreeManager } from '../../../src/tree/tree-manager.js';

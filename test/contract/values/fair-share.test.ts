@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { OPERATIONS } from '../../../src/client/session-format.js';
 import type { NodeConfig } from '../../../src/config/node-config.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { ask, json, metric } from '../support/ask.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { IF_ABSENT, OPERATIONS } from '../../../src/client/session-format.js';
+import { IF_ABSENT, OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json } from '../support/ask.js';
 import { callBySession } from '../support/session-calls.js';

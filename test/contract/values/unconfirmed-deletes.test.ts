@@ -1,7 +1,7 @@
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { isLasting } from '../../../src/basics/version.js';
-import { OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
+import { OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
 import { ask } from '../support/ask.js';

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import { ERROR_CODES, type ErrorCode } from '../../../src/client/error-codes.js';
 import { connect, KeysNotChanged, type Task, TasksNotAdded } from '../../../src/client/index.js';
+import { ERROR_CODES, type ErrorCode } from '../../../src/contract/error-codes.js';
 import { answerWith, type FetchCall, reset, type Script, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();

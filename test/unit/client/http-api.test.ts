@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { dataIn, eventsIn, parseNodeUrl, retryAfterMs } from '../../../src/client/http-api.js';
+import { dataIn, eventsIn, parseNodeUrl, retryAfterMs } from '../../../src/contract/http-api.js';
 
 test.each([
   ['localhost', 'http://localhost:8080', ''],

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { dataPath } from '../../../src/api/client/exchange.js';
-import { originalTag } from '../../../src/client/http-api.js';
 import { KeyPaths } from '../../../src/client/key-paths.js';
+import { originalTag } from '../../../src/contract/http-api.js';
 
 const reply = (status: number, text = '', headers = ['x-repram-node']) => ({
   status,

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { codeOfStatus } from '../../../../src/client/error-codes.js';
+import { codeOfStatus } from '../../../../src/contract/error-codes.js';
 import { accepted, answer, FakeWorld, failing, jsonAnswer, run, script } from '../harness.js';
 
 const NODES = [

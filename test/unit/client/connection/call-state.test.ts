@@ -5,7 +5,7 @@ import type { Fault } from '../../../../src/client/connection/retry-policy.js';
 import { routeOf } from '../../../../src/client/connection/route.js';
 import type { ClientAnswer } from '../../../../src/client/entry.js';
 import { Busy, OutcomeUnknown, Refused } from '../../../../src/client/errors.js';
-import { OPERATIONS } from '../../../../src/client/session-format.js';
+import { OPERATIONS } from '../../../../src/contract/session-format.js';
 
 const URLS = ['a', 'b'];
 const TIMEOUT_MS = 3000;

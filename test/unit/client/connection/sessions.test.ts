@@ -2,7 +2,7 @@ import { setTimeout as realDelay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { TICK_MS } from '../../../../src/client/connection/liveness.js';
 import { connect } from '../../../../src/client/index.js';
-import { CALL, MODES, OPERATIONS } from '../../../../src/client/session-format.js';
+import { CALL, MODES, OPERATIONS } from '../../../../src/contract/session-format.js';
 import { answerWith, asked, hang, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
