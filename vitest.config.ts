@@ -33,7 +33,7 @@ const HANGS_MS = 120_000;
 const BLOCKING = { env: { MAX_BLOCKED_MS: String(8 * HANGS_MS) } };
 
 /** Slow contract tests. They run with the cluster tests, to keep a plain `npm test` short. */
-const SLOW_CONTRACT = 'test/contract/slow/**/*.test.ts';
+const SLOW_CONTRACT = 'test/contract/**/*.slow.test.ts';
 
 /** The simulated clusters that a plain `npm test` runs. */
 const SIM_SAMPLE = ['mutations', 'sample'].map((name) => `test/sim/${name}.test.ts`);

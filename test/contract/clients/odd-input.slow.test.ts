@@ -49,7 +49,7 @@ describe.runIf(process.platform === 'linux')('in a shell', () => {
 
   test("a heal command gets variables that are not UTF-8, and the new manager's settings instead of ours", async () => {
     const contents = `
-      import { createProvisioner } from './src/host/provisioner/create-provisioner.js';
+      import { createProvisioner } from '../slow/src/host/provisioner/create-provisioner.js';
       const healCommand = 'printf %s "$ODD" | od -An -tx1; echo "[$REPRAM_NODE_ID] $REPRAM_LOGICAL_ID"';
       const before = { ...process.env };
       createProvisioner({ healCommand, clusterSecrets: [] })

@@ -1,9 +1,9 @@
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
-import { Followed } from '../../src/cli/mcp/followed.js';
-import type { Client } from '../../src/client/client.js';
-import { Copy } from '../../src/client/mirror/copy.js';
-import { connect } from '../../src/client/node.js';
-import { startTestNode } from './support/test-node.js';
+import { Followed } from '../../../src/cli/mcp/followed.js';
+import type { Client } from '../../../src/client/client.js';
+import { Copy } from '../../../src/client/mirror/copy.js';
+import { connect } from '../../../src/client/node.js';
+import { startTestNode } from '../support/test-node.js';
 
 const node = await startTestNode();
 afterAll(() => node.stop());

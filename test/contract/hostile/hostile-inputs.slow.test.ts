@@ -1,16 +1,15 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { RunningNode } from '../../../src/node/node.js';
-import { bootstrapFrom, bootstrapInputs } from '../hostile/bootstrap.js';
-import { GOSSIP_INPUTS } from '../hostile/gossip.js';
-import { HTTP_INPUTS, RAW_INPUTS } from '../hostile/http.js';
-import { type HostileInput, requestBytes, requestText } from '../hostile/input.js';
-import { NEWS_INPUTS } from '../hostile/news.js';
-
-import { REPLICA_INPUTS } from '../hostile/replica.js';
 import { expectBaseHeaders } from '../support/base-headers.js';
 import { watchEscapes } from '../support/escapes.js';
 import { exchange, RawConnection, statusOf } from '../support/raw-connection.js';
 import { startTestNode } from '../support/test-node.js';
+import { bootstrapFrom, bootstrapInputs } from './bootstrap.js';
+import { GOSSIP_INPUTS } from './gossip.js';
+import { HTTP_INPUTS, RAW_INPUTS } from './http.js';
+import { type HostileInput, requestBytes, requestText } from './input.js';
+import { NEWS_INPUTS } from './news.js';
+import { REPLICA_INPUTS } from './replica.js';
 
 const NODE_ID = 'under-attack';
 const CANARY = 'still here';
