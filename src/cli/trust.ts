@@ -1,6 +1,6 @@
 import { createHttpRequest, createHttpStreams } from '../network/requests/http.js';
 import type { HttpOptions } from '../network/requests/http-call.js';
-import { certificatesIn } from '../network/tls/pem.js';
+import { certificatesIn, withPemAdvice } from '../network/tls/pem.js';
 import { quoted, readTextFile, tryRead } from '../runtime/text.js';
 import { type ClientFlags, type ClientIo, trustOf } from './client-options.js';
 import { usageError } from './errors.js';
@@ -29,7 +29,7 @@ export function trusting(io: ClientIo, flags: Pick<ClientFlags, 'caFile'>): Clie
 
 function readCa(place: string, path: string): string {
   const text = tryRead(path, readTextFile, place);
-  if (!text.ok) throw usageError(text.detail);
+  if (!text.ok) throw usageError(withPemAdvice(text.detail));
   const certificates = certificatesIn(text.value, path);
   if (certificates.ok) return certificates.value.join('');
   throw usageError(`${place} contains ${certificates.detail}`);

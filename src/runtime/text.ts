@@ -4,7 +4,6 @@ import type * as whatwgEncoding from 'whatwg-encoding';
 import { errorText, orElse, RepramError } from '../basics/error.js';
 import { readSmallFile } from '../basics/small-file.js';
 import { printable } from '../basics/text.js';
-import { binaryKind } from './openssl.js';
 
 /** The result of parsing a text. `detail` says which part is invalid, unless that is obvious. */
 export type Parsed<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly detail?: string };
@@ -37,23 +36,24 @@ export function markedEncoding(bytes: Uint8Array): string | undefined {
   return getBOMEncoding(bytes) ?? undefined;
 }
 
+/** Why `decodeText` rejects a file. */
+export const NOT_TEXT = 'not UTF-8 text; save the file as UTF-8';
+
 /**
  * Decodes a text file that is UTF-8, or UTF-16 with a byte order mark, and strips the mark. Other encodings are
  * rejected, because guessing wrong would silently change names. The error never quotes the file, which may be secret.
- *
- * @param path the file's path, used in a suggested conversion command
  */
-export function decodeText(bytes: Uint8Array, path = 'FILE'): Parsed<string> {
+export function decodeText(bytes: Uint8Array): Parsed<string> {
   const decoder = new TextDecoder(markedEncoding(bytes), { fatal: true });
   const text = orElse(() => decoder.decode(bytes), undefined);
   // UTF-16 without a mark can be valid UTF-8, but is full of zeros.
   if (text !== undefined && !text.includes('\0')) return accept(text);
-  return refuse(binaryKind(Buffer.from(bytes), path) ?? 'not UTF-8 text; save the file as UTF-8');
+  return refuse(NOT_TEXT);
 }
 
 /** Reads a text file with `decodeText`. Throws on I/O errors, a huge file and an unsupported encoding. */
 export function readTextFile(path: string): string {
-  const text = decodeText(readSmallFile({ openSync, readSync, closeSync }, path), path);
+  const text = decodeText(readSmallFile({ openSync, readSync, closeSync }, path));
   if (text.ok) return text.value;
   throw new RepramError('BAD_USAGE', text.detail ?? 'not a text file');
 }

@@ -52,17 +52,7 @@ describe.runIf(hasOpenssl)('a node that gets a file in the wrong format', () => 
       'ec -aes128 -passout pass:pw -in first.key',
       'contains an encrypted key',
     ],
-    ['a key in DER', 'tlsKeyFile', 'pkcs8 -topk8 -nocrypt -outform DER -in first.key', 'found a DER private key'],
-    ['a certificate in DER', 'tlsCertFile', 'x509 -outform DER -in first.pem', 'found a DER certificate'],
-    ['a CA in DER', 'tlsCaFile', 'x509 -outform DER -in ca.pem', 'found a DER certificate'],
     ['PKCS #7', 'tlsCertFile', 'crl2pkcs7 -nocrl -certfile first.pem', 'no PEM certificate (found "PKCS7")'],
-    ['PKCS #7 in DER', 'tlsCertFile', 'crl2pkcs7 -nocrl -outform DER -certfile first.pem', 'found a PKCS #7 file'],
-    [
-      'PKCS #12',
-      'tlsKeyFile',
-      'pkcs12 -export -passout pass:pw -inkey first.key -in first.pem',
-      'found a PKCS #12 file',
-    ],
   ])('identifies %s, and suggests a command that converts it', async (_, name, made, what) => {
     const path = certificates.path('pasted');
     const openssl = (command: string, ...more: readonly string[]) =>
@@ -74,7 +64,7 @@ describe.runIf(hasOpenssl)('a node that gets a file in the wrong format', () => 
     );
     expect(refusal.message).toContain(what);
     const [, command = ''] = /: openssl (.*)$/.exec(refusal.message) ?? [];
-    openssl(command, ...(/encrypted|#12/.test(refusal.message) ? ['-passin', 'pass:pw'] : []));
+    openssl(command, ...(/encrypted/.test(refusal.message) ? ['-passin', 'pass:pw'] : []));
     await start({ ...first, [name]: `${path}.pem` });
   });
 });

@@ -7,6 +7,7 @@ import { itemsOf } from '../../config/value-types.js';
 import { unwritable } from '../../omega/ports.js';
 import { makeDirectory, type NewFile, writeNew } from '../../runtime/file-writes.js';
 import { platformCode } from '../../runtime/platform-code.js';
+import { withPemAdvice } from '../../network/tls/pem.js';
 import { quoted, readTextFile, reasonOf } from '../../runtime/text.js';
 import { EXIT, fail, usageError } from '../errors.js';
 import type { CliIo } from '../io.js';
@@ -106,7 +107,7 @@ async function readAuthority({ cert, key }: CertificatePaths): Promise<Authority
   try {
     return await Authority.read({ cert: readTextFile(cert), key: readTextFile(key) });
   } catch (error) {
-    throw usageError(`--ca-dir: cannot load ${quoted(cert)} and ${quoted(key)}: ${reasonOf(error)}`);
+    throw usageError(`--ca-dir: cannot load ${quoted(cert)} and ${quoted(key)}: ${withPemAdvice(reasonOf(error))}`);
   }
 }
 

@@ -4,7 +4,6 @@ import { durationText } from '../../basics/duration.js';
 import { printable } from '../../basics/text.js';
 import { orNothing, unlessAborted } from '../../client/time.js';
 import { guardTree, HAS_SIGNALS, signalTree } from '../../runtime/process-tree.js';
-import { spawnKeepingBytes } from '../../runtime/raw-variables.js';
 import { reasonOf } from '../../runtime/text.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
@@ -57,7 +56,7 @@ export class HealthCheck {
   async #run(line: string, signal: AbortSignal): Promise<string | undefined> {
     const { checkTimeout } = this.#flags;
     const options: SpawnOptions = { detached: HAS_SIGNALS, env: this.#io.env, stdio: ['ignore', 'ignore', 'pipe'] };
-    const shell = spawnKeepingBytes('/bin/sh', ['-c', line], options) ?? spawn(line, { ...options, shell: true });
+    const shell = spawn(line, { ...options, shell: true });
     await once(shell, 'spawn');
     const dismissGuard = guardTree(shell, 0);
     const closed = new Promise((resolve) => shell.once('close', resolve));

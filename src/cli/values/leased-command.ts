@@ -6,7 +6,6 @@ import spawn from 'cross-spawn';
 import { printable } from '../../basics/text.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../../runtime/process-tree.js';
-import { spawnKeepingBytes } from '../../runtime/raw-variables.js';
 import { quoted, reasonOf } from '../../runtime/text.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, type StopSignal, say } from '../io.js';
@@ -66,7 +65,7 @@ export async function startCommand(
     // Use a separate process group, so that a script is killed together with its children and gets Ctrl-C only once,
     // forwarded by us. On Windows a detached process would lose its terminal.
     const options = { stdio, detached: HAS_SIGNALS, env: { ...io.env, ...variables } };
-    const command = spawnKeepingBytes(program, words, options) ?? spawn(program, words, options);
+    const command = spawn(program, words, options);
     await once(command, 'spawn');
     return command;
   } catch (error) {

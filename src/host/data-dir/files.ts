@@ -27,7 +27,7 @@ export const systemFiles: Files = {
     try {
       // Reads one byte more than allowed. The reported size would be wrong for growing and special files.
       const bytes = Buffer.concat(await createReadStream(path, { end: maxBytes }).toArray());
-      const text = bytes.length > maxBytes ? refuse<string>('EFBIG') : decodeText(bytes, path);
+      const text = bytes.length > maxBytes ? refuse<string>('EFBIG') : decodeText(bytes);
       return text.ok
         ? { kind: 'read', text: text.value }
         : { kind: 'failed', reason: text.detail ?? 'not a text file' };

@@ -2,7 +2,6 @@ import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { formatDuration } from '../../config/value-types.js';
 import type { ManagerOrder, ProvisionerAnswer, ProvisionerVerb } from '../../operations/healing/provisioner.js';
 import { signalTree } from '../../runtime/process-tree.js';
-import { spawnKeepingBytes } from '../../runtime/raw-variables.js';
 import { reasonOf } from '../../runtime/text.js';
 
 /** How many trailing bytes of the output are kept. */
@@ -39,7 +38,7 @@ export async function runOrder(
     // Use a separate process group, so that anything the command leaves running survives Ctrl-C and this node's exit.
     const how: SpawnOptions = { detached: true, env: environment(order), stdio: ['ignore', 'pipe', 'pipe'] };
     const script = isInBackground ? line : `${line} ${verb}`;
-    const command = spawnKeepingBytes('/bin/sh', ['-c', script], how) ?? spawn(script, { ...how, shell: true });
+    const command = spawn(script, { ...how, shell: true });
     return await outcomeOf(command, options, verb, order);
   } catch (error) {
     return { kind: 'failed', detail: `cannot run the command: ${reasonOf(error)}` };

@@ -9,7 +9,7 @@ import { cannotStart, isAwaited } from '../../runtime/start-faults.js';
 import { type Parsed, quoted, reasonOf } from '../../runtime/text.js';
 import { isoTime } from '../../store/entry-facts.js';
 import { certificateFault } from './certificate-faults.js';
-import { certificatesIn, privateKeyIn } from './pem.js';
+import { certificatesIn, privateKeyIn, withPemAdvice } from './pem.js';
 import { type Validity, validitiesOf } from './validity.js';
 
 /** Maximum file size in bytes. Enough for a browser's full CA bundle. */
@@ -60,7 +60,7 @@ export async function readPems(config: TlsConfig, files: Pick<Files, 'read'>): P
 async function readPem(config: TlsConfig, name: keyof TlsConfig, files: Pick<Files, 'read'>): Promise<string> {
   const file = await files.read(config[name] ?? '', MAX_FILE_BYTES);
   if (file.kind === 'read') return file.text;
-  throw cannotStart(`cannot read ${placeOf(config, name)}: ${file.reason}`, isAwaited(file));
+  throw cannotStart(`cannot read ${placeOf(config, name)}: ${withPemAdvice(file.reason)}`, isAwaited(file));
 }
 
 /**

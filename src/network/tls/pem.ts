@@ -1,7 +1,6 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { orElse } from '../../basics/error.js';
-import { commandToPem } from '../../runtime/openssl.js';
-import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
+import { accept, NOT_TEXT, type Parsed, quoted, refuse } from '../../runtime/text.js';
 
 const BEGIN = /-{0,5}BEGIN (?:TRUSTED |X509 )?CERTIFICATE-+/;
 const END = /-{0,5}END (?:TRUSTED |X509 )?CERTIFICATE-+/;
@@ -51,6 +50,18 @@ export function privateKeyIn(text: string, path: string): Parsed<KeyObject> {
         : `no PEM private key${whatElse(text)}`,
     );
   }
+}
+
+/** Corrects the advice in the reason why a TLS file couldn't be read. Saving a binary file as UTF-8 wouldn't help. */
+export function withPemAdvice(reason: string): string {
+  return reason.replace(NOT_TEXT, 'not PEM text; if it is DER or PKCS #12, convert it to PEM with openssl');
+}
+
+/** Returns the OpenSSL command that converts a certificate or key file to plain PEM. */
+function commandToPem(command: string, path: string): string {
+  // Use a placeholder if the path contains characters that a shell or terminal would interpret.
+  const name = /^[\w.:/\\@+-]+$/.test(path) ? path : 'FILE';
+  return `openssl ${command} -in ${name} -out ${name}.pem`;
 }
 
 /** Repairs PEM that was copied from YAML (indented lines) or JSON (escaped newlines). */

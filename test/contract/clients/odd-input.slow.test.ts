@@ -1,9 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { build } from 'esbuild';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -30,38 +26,6 @@ describe.runIf(process.platform === 'linux')('in a shell', () => {
     'export npm_lifecycle_event=npx; repram put m\ufffdller x',
   ])('an argument that may have lost bytes is refused: %s', async (script) => {
     expect(await shell(script)).toEqual({ code: 2, stdout: '', stderr: expect.stringContaining('not valid UTF-8') });
-  });
-
-  test('claim passes on variables that are not UTF-8, and still reports a missing program', async () => {
-    const setup = `export ODD="$(printf 'm\\374ller')"`;
-    const ran = await shell(`${setup}; repram claim odd -- sh -c 'printf %s "$ODD" | od -An -tx1; echo $REPRAM_FENCE'`);
-    expect(ran.stdout).toMatch(/^ 6d fc 6c 6c 65 72\n\d+\n$/);
-    const missing = await shell(`${setup}; repram claim odd -- no-such-program`);
-    expect(missing).toMatchObject({ code: 127, stderr: expect.stringContaining('cannot run "no-such-program"') });
-  });
-
-  test('work passes on variables that are not UTF-8', async () => {
-    await node.client.queue('odd').add('input', { id: 'one' });
-    const command = `cat; echo " $REPRAM_TASK_ID"; printf %s "$ODD" | od -An -tx1; kill $PPID`;
-    const ran = await shell(`export ODD="$(printf '\\374')"; repram work odd -- sh -c '${command}'`);
-    expect(ran).toMatchObject({ code: 0, stdout: 'input one\n fc\n' });
-  });
-
-  test("a heal command gets variables that are not UTF-8, and the new manager's settings instead of ours", async () => {
-    const contents = `
-      import { createProvisioner } from '../slow/src/host/provisioner/create-provisioner.js';
-      const healCommand = 'printf %s "$ODD" | od -An -tx1; echo "[$REPRAM_NODE_ID] $REPRAM_LOGICAL_ID"';
-      const before = { ...process.env };
-      createProvisioner({ healCommand, clusterSecrets: [] })
-        .run('start', { logicalId: 'L2', peers: [] })
-        .then(({ detail }) => console.log(detail, require('node:util').isDeepStrictEqual({ ...process.env }, before)));`;
-    const folder = await mkdtemp(join(tmpdir(), 'repram-heal-'));
-    onTestFinished(() => rm(folder, { recursive: true }));
-    const outfile = join(folder, 'heal.cjs');
-    await build({ stdin: { contents, resolveDir: '.' }, bundle: true, platform: 'node', outfile });
-    const setup = `export ODD="$(printf 'm\\374')" REPRAM_NODE_ID=own REPRAM_LOGICAL_ID=L1`;
-    const ran = await shell(`${setup}; "$0" '${outfile}'`);
-    expect(ran).toEqual({ code: 0, stdout: 'exit code 0: 6d fc [] L2 start true\n', stderr: '' });
   });
 
   test('a real U+FFFD is kept, and ls takes a bare prefix', async () => {

@@ -199,26 +199,32 @@ const keyAs = (options: KeyExportOptions<'pem'> | KeyExportOptions<'der'>) =>
 const derOf = (file: string): Buffer => new X509Certificate(certificates.read(file)).raw;
 const pemOf = (label: string, der: Buffer): string =>
   `-----BEGIN ${label}-----\n${der.toString('base64')}\n-----END ${label}-----\n`;
-/** Node.js can't write these formats, so these have only the field that identifies them, and some padding. */
-const [PKCS7, PKCS12] = ['300b06092a864886f70d010702', '30060201030401ff'].map((hex) => Buffer.from(hex, 'hex'));
 const ENCRYPTED = { format: 'pem', cipher: 'aes-128-cbc', passphrase: 'pw' } as const;
 
 // test/interop/openssl.test.ts runs the suggested commands.
 test.each<readonly [string, keyof TlsFiles, () => string | Buffer, string]>([
   ['an encrypted key', 'tlsKeyFile', () => keyAs({ ...ENCRYPTED, type: 'pkcs8' }), 'contains an encrypted key'],
   ['a legacy encrypted key', 'tlsKeyFile', () => keyAs({ ...ENCRYPTED, type: 'sec1' }), 'contains an encrypted key'],
-  ['a key in DER', 'tlsKeyFile', () => keyAs({ format: 'der', type: 'pkcs8' }), 'found a DER private key'],
-  ['a certificate in DER', 'tlsCertFile', () => derOf('first.pem'), 'found a DER certificate'],
-  ['a CA in DER', 'tlsCaFile', () => derOf('ca.pem'), 'found a DER certificate'],
-  ['PKCS #7', 'tlsCertFile', () => pemOf('PKCS7', PKCS7), 'no PEM certificate (found "PKCS7")'],
-  ['PKCS #7 in DER', 'tlsCertFile', () => PKCS7, 'found a PKCS #7 file'],
-  ['PKCS #12', 'tlsKeyFile', () => PKCS12, 'found a PKCS #12 file'],
+  ['PKCS #7', 'tlsCertFile', () => pemOf('PKCS7', derOf('first.pem')), 'no PEM certificate (found "PKCS7")'],
 ])('identifies %s, and suggests an openssl command', async (_, name, content, what) => {
   const path = certificates.path('pasted');
   writeFileSync(path, content());
   const starting = start({ ...first, [name]: path });
   await expect(starting).rejects.toThrow(what);
   await expect(starting).rejects.toThrow(/: openssl .* -in \S+ -out \S+\.pem$/);
+});
+
+test.each<readonly [keyof TlsFiles, () => Buffer]>([
+  ['tlsKeyFile', () => keyAs({ format: 'der', type: 'pkcs8' })],
+  ['tlsCertFile', () => derOf('first.pem')],
+  ['tlsCaFile', () => derOf('ca.pem')],
+])('says that a binary %s must be converted to PEM', async (name, content) => {
+  const path = certificates.path('binary');
+  writeFileSync(path, content());
+  await expect(start({ ...first, [name]: path })).rejects.toMatchObject({
+    code: 'BAD_CONFIG',
+    message: expect.stringMatching(/^cannot read --tls-\w+-file ".*binary": not PEM text; .* convert it to PEM/),
+  });
 });
 
 test("explains that the node's certificate must come before its CA's", async () => {
