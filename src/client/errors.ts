@@ -194,14 +194,14 @@ export function stillBusy({ message, status, retryAfterMs, isFromNode, code }: B
 }
 
 /** Converts an unexpected response to an error. */
-export function refusal(
+export function errorOfResponse(
   url: string,
   response: Pick<Response, 'status' | 'redirected' | 'url'> & { readonly headers: Pick<Headers, 'get' | 'has'> },
   body: Uint8Array,
 ): ClientError {
   const { status, headers, redirected } = response;
   const againMs = retryAfterMs(status, headers.get('retry-after'));
-  if (isFromNode(response)) return refusalOf(url, status, headers.get(ERROR_HEADER), body, againMs);
+  if (isFromNode(response)) return errorOfNodeAnswer(url, status, headers.get(ERROR_HEADER), body, againMs);
   const place = redirected ? `${url} (redirected to ${response.url.replace(/[?#].*/s, '')})` : url;
   if (STORED.includes(status))
     return Object.assign(new Refused(unidentifiedText(place, status), status, 'proxy_failed'), { isFromNode: false });
@@ -268,8 +268,12 @@ export function isLate(outcome: unknown): boolean {
 
 const NOTHING = new Uint8Array(0);
 
-/** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */
-export function refusalOf(
+/**
+ * Converts a node's status, code and text to an error.
+ *
+ * @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one
+ */
+export function errorOfNodeAnswer(
   who: string,
   status: number,
   sentCode: string | null | undefined,

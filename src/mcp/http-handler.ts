@@ -41,7 +41,7 @@ interface OpenCall {
 }
 
 /** What depends on the caller's token. */
-export type McpCaller = Pick<NotesAccess, 'notes' | 'scope' | 'refusalOf'>;
+export type McpCaller = Pick<NotesAccess, 'notes' | 'scope' | 'whyForbidden'>;
 
 /** Handles MCP requests over the Streamable HTTP transport. */
 export interface McpHttp {

@@ -40,7 +40,7 @@ interface Refusal extends TimeLeft {
 }
 
 /** Explains a failed call. Its reason is `usual`, unless the key holds a note or this session's claim. */
-async function refusalOf(key: string, usual: string, context: ToolContext): Promise<Refusal> {
+async function explainFailure(key: string, usual: string, context: ToolContext): Promise<Refusal> {
   const { notes, signal, session } = context;
   const unreadable = `${usual}. You cannot decrypt the key's value, so it may be a note instead of a lock`;
   try {
@@ -131,7 +131,11 @@ const takeLock = tool(
     if (answer !== undefined) return answer;
     // A note doesn't end the wait early, because programs also use `create` with any value as a lock.
     const taken = `the lock is still taken after ${wait} s. To keep your place, call again with this lock_id and timeout_seconds`;
-    return { locked: false, lock_id: `${id}.${sinceMs}`, ...(await refusalOf(key, taken, { notes, signal, session })) };
+    return {
+      locked: false,
+      lock_id: `${id}.${sinceMs}`,
+      ...(await explainFailure(key, taken, { notes, signal, session })),
+    };
   },
 );
 
@@ -162,7 +166,7 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     async ({ key, lock_id, ttl_seconds }, context) => {
       const held = await renew(key, lockerOf(lock_id).id, leaseOf(ttl_seconds), context);
       if (held) return { renewed: true, ...grantOf(held, context) };
-      const refusal = await refusalOf(key, NOT_HELD, context);
+      const refusal = await explainFailure(key, NOT_HELD, context);
       return { renewed: false, ...refusal, reason: `${refusal.reason}. Stop the work that your lock protected` };
     },
   ),
@@ -171,7 +175,7 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     const { id } = lockerOf(lock_id);
     const unlock = (etag: Tag) => notes.delete(key, { etag, signal });
     const unlocked = (lock?.version && (await unlock(lock.version))) || (await changeOwn(key, id, context, unlock));
-    return unlocked ? { unlocked } : { unlocked: false, ...(await refusalOf(key, NOT_HELD, context)) };
+    return unlocked ? { unlocked } : { unlocked: false, ...(await explainFailure(key, NOT_HELD, context)) };
   }),
   repram_list_locks: listLocks,
 };

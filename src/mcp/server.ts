@@ -53,7 +53,7 @@ export interface NotesAccess {
   /** Whether `notes` has a secret. */
   readonly isEncrypted?: boolean;
   /** Returns why the caller may not use a tool, or `undefined` if it may. */
-  readonly refusalOf?: (isReadOnly: boolean) => string | undefined;
+  readonly whyForbidden?: (isReadOnly: boolean) => string | undefined;
   /** Called with an HTTP status if a tool call fails because of its token or its arguments. */
   readonly onRejected?: (status: number) => void;
   /** Aborts when the node starts to shut down. Reads and takes then fail with its reason, while writes finish. */
@@ -70,7 +70,7 @@ export interface NotesAccess {
 
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer(access: NotesAccess): Server {
-  const { notes, complete, isEncrypted = false, refusalOf, onRejected, stopping, abandoned } = access;
+  const { notes, complete, isEncrypted = false, whyForbidden, onRejected, stopping, abandoned } = access;
   const { scope, session, cancelled, run = runTool } = access;
   const limits = scope ? ` Your token may use ${describeScope(scope)}.` : '';
   const keyPrefix = async (): Promise<string> => scope?.keys[0] ?? '';
@@ -113,7 +113,7 @@ export function createMcpServer(access: NotesAccess): Server {
     // Passing `stopping` to `AbortSignal.any` would leak: in Node.js 20, a signal keeps an entry per derived signal.
     const ending = tool.isReadOnly || tool.endsAtShutdown ? stopping : undefined;
     const forget = onAbort(ending, () => read.abort(stopping?.reason));
-    const refusal = refusalOf?.(tool.isReadOnly);
+    const refusal = whyForbidden?.(tool.isReadOnly);
     try {
       stopping?.throwIfAborted();
       if (refusal !== undefined) throw new Error(refusal);

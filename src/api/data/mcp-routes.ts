@@ -96,7 +96,7 @@ export class McpRoutes {
     return {
       notes,
       scope: access.holderOf(token).scope.limits,
-      refusalOf: (isReadOnly) => access.refusalOf(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
+      whyForbidden: (isReadOnly) => access.refusalOf(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
     };
   }
 

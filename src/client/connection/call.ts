@@ -173,7 +173,9 @@ export class Call {
       // The answer itself may show that the node has restarted as another cluster.
       const isAnswer = !(reply instanceof Error) || reply instanceof Refused;
       const isSuspect = isAnswer && this.#nodes.checks?.isOurs(link) === false;
-      const checked = isSuspect ? ((await this.#nodes.checks?.refusalOf(link, call.request.signal)) ?? reply) : reply;
+      const checked = isSuspect
+        ? ((await this.#nodes.checks?.errorIfNotOurs(link, call.request.signal)) ?? reply)
+        : reply;
       result = checked instanceof Error ? refusedFailure(checked) : checked;
     } catch (error) {
       if (attempt.deadline !== undefined && call.request.signal?.aborted) this.#rememberWrite(call, attempt.deadline);
@@ -206,7 +208,7 @@ export class Call {
     const { signal } = attempt.call;
     const health = needsHealth || nodes.cluster.needsReport(link) ? await link.check(attempt) : undefined;
     if (health instanceof Error) return health;
-    const refusal = await nodes.cluster.refusalOf(link, signal);
+    const refusal = await nodes.cluster.errorIfUnusable(link, signal);
     if (refusal !== undefined || !needsHealth || !health?.isCutOff) return refusal;
     const hasBetter = (await nodes.betterThan(url, signal, call.terms.reach === 'given')) !== undefined;
     return hasBetter ? new NotReachable(`${url} is cut off from its cluster`) : undefined;
@@ -282,7 +284,8 @@ export class Call {
     const nodes = this.#nodes;
     const errors = this.#errors ?? new Map<string, Error>();
     for (const { url } of silent)
-      if (!errors.has(url)) errors.set(url, nodes.cluster.knownRefusalOf(nodes.linkTo(url)) ?? unreachable(url, cause));
+      if (!errors.has(url))
+        errors.set(url, nodes.cluster.errorIfKnownUnusable(nodes.linkTo(url)) ?? unreachable(url, cause));
     return finalError(errors, nodes.servedBy, request.timeoutMs ?? terms.timeoutMs);
   }
 }

@@ -17,7 +17,7 @@ import {
 } from '../../contract/http-api.js';
 import { MAX_BODY_BYTES } from '../../contract/session-format.js';
 import { type ClientAnswer, factsIn, whole } from '../entry.js';
-import { refusal, tooOld, unknownCall, unsendableKey } from '../errors.js';
+import { errorOfResponse, tooOld, unknownCall, unsendableKey } from '../errors.js';
 import { KeyPaths } from '../key-paths.js';
 import { everyTick, noAnswerWithin, within } from '../time.js';
 import { UpstreamCheck } from '../upstream.js';
@@ -312,7 +312,7 @@ export class HttpChannel {
 
   #streamRefusal(response: Response, body: Uint8Array): Error {
     const isUnknown = response.status === 404 && (this.#upstream.isUpstream || isFromNode(response));
-    return isUnknown ? unknownCall(this.#url, 'streams of changes') : refusal(this.#url, response, body);
+    return isUnknown ? unknownCall(this.#url, 'streams of changes') : errorOfResponse(this.#url, response, body);
   }
 }
 
@@ -346,7 +346,8 @@ function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAn
   const size = call.method === 'HEAD' ? facts.size : body.length;
   const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
   const code = status < 400 ? undefined : (response.headers.get(ERROR_HEADER) ?? undefined);
-  if (!isFromNode(response) || !isExpected(call, status, code) || isUnknownPath) return refusal(url, response, body);
+  if (!isFromNode(response) || !isExpected(call, status, code) || isUnknownPath)
+    return errorOfResponse(url, response, body);
   const isCutOff = response.headers.has(CUT_OFF_HEADER);
   const isWeak = response.headers.has(WEAK_HEADER);
   return { status, code, isCutOff, isWeak, facts, bytes: body };

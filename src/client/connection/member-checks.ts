@@ -39,7 +39,7 @@ export class MemberChecks {
     if (this.#members.list !== undefined) this.#doubts++;
   }
 
-  /** False if the node needs a health check and `refusalOf` first. */
+  /** False if the node needs a health check and `errorIfNotOurs` first. */
   accepts(link: Link): boolean {
     if (!this.isOurs(link)) return false;
     if (link.isLearned) return this.#passed.get(link) === this.#doubts;
@@ -55,7 +55,7 @@ export class MemberChecks {
   }
 
   /** Judges the node by its last report, which must be recent. */
-  async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<NotReachable | undefined> {
+  async errorIfNotOurs(link: Link, signal: AbortSignal | undefined): Promise<NotReachable | undefined> {
     if (!this.isOurs(link) && this.#client.uses(link.url)) await unlessAborted(this.#followIfReplaced(link), signal);
     if (!this.isOurs(link))
       return new NotReachable(`${link.url} is no longer in this client's cluster, so the client doesn't use it`);
@@ -66,7 +66,7 @@ export class MemberChecks {
 
   /** Whether a learned address answers now, and is ours. */
   async passes(link: Link): Promise<boolean> {
-    return (await this.#ask(link)) && (await this.refusalOf(link, undefined)) === undefined;
+    return (await this.#ask(link)) && (await this.errorIfNotOurs(link, undefined)) === undefined;
   }
 
   #ask(link: Link): Promise<boolean> {

@@ -260,7 +260,9 @@ export class Nodes {
   }
 
   async #responds(link: Link, reach: Reach, signal: AbortSignal): Promise<boolean> {
-    return (await link.liveness.check(reach, signal)) && (await this.cluster.refusalOf(link, signal)) === undefined;
+    return (
+      (await link.liveness.check(reach, signal)) && (await this.cluster.errorIfUnusable(link, signal)) === undefined
+    );
   }
 
   async #isWithMajority(link: Link): Promise<boolean> {
@@ -280,7 +282,7 @@ export class Nodes {
     // A session doesn't show the node's release.
     if ((link.liveness.responses > 0 || link.isInProcess) && this.cluster.accepts(link)) return;
     const health = this.cluster.needsReport(link) ? await this.#check(link, signal) : undefined;
-    const error = health instanceof Error ? health : await this.cluster.refusalOf(link, signal);
+    const error = health instanceof Error ? health : await this.cluster.errorIfUnusable(link, signal);
     if (error !== undefined) throw error;
   }
 

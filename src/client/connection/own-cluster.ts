@@ -63,7 +63,7 @@ export class OwnCluster {
 
   /**
    * Chooses the cluster, and throws if none has a majority. If no node answers soon, this returns without a choice. The
-   * call then checks the nodes in turn, and `refusalOf` chooses.
+   * call then checks the nodes in turn, and `errorIfUnusable` chooses.
    */
   async choose(leftMs: number, signal: AbortSignal | undefined): Promise<void> {
     const wait = (limited: AbortSignal) => unlessAborted(this.#choice(undefined), limited);
@@ -102,7 +102,7 @@ export class OwnCluster {
   /** Also avoids the nodes that have answered from elsewhere, and warns about them. */
   #avoidAllBut(answered: ReadonlySet<Link>): void {
     const avoided = this.#links.filter((link) => {
-      const refusal = this.#ours.size === 0 ? this.enclave.refusalOf(link) : this.knownRefusalOf(link);
+      const refusal = this.#ours.size === 0 ? this.enclave.errorIfOutside(link) : this.errorIfKnownUnusable(link);
       return refusal !== undefined || !answered.has(link);
     });
     this.#client.avoid(...avoided.map(({ url }) => url));
@@ -138,7 +138,7 @@ export class OwnCluster {
     if (link.report.clusterId !== undefined) this.#ourIds.add(link.report.clusterId);
   }
 
-  /** Whether a node that isn't accepted should get a health check before `refusalOf`. */
+  /** Whether a node that isn't accepted should get a health check before `errorIfUnusable`. */
   needsReport(link: Link): boolean {
     const { report } = link;
     if (this.#client.checks?.accepts(link) === false) return true;
@@ -146,26 +146,26 @@ export class OwnCluster {
   }
 
   /** Returns an error if the node is too old, or belongs to another cluster or enclave. */
-  async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
-    const refusal = link.isLearned ? link.report.tooOld : await this.#refusalOfGiven(link, signal);
-    return refusal ?? this.#client.checks?.refusalOf(link, signal);
+  async errorIfUnusable(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
+    const refusal = link.isLearned ? link.report.tooOld : await this.#errorIfGivenUnusable(link, signal);
+    return refusal ?? this.#client.checks?.errorIfNotOurs(link, signal);
   }
 
-  async #refusalOfGiven(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
+  async #errorIfGivenUnusable(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
     while (!this.isChosen && link.report.tooOld === undefined && link.report.enclave !== undefined) {
       const tie = await unlessAborted(this.#choice(link), signal);
       if (tie !== undefined) return tie;
     }
-    const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
+    const refusal = link.report.tooOld ?? this.enclave.errorIfOutside(link);
     if (refusal !== undefined || this.#isInCluster(link)) return refusal;
     if (await unlessAborted(this.#hasPeerOfOurs(link), signal)) this.#adopt(link);
-    return this.knownRefusalOf(link);
+    return this.errorIfKnownUnusable(link);
   }
 
-  /** Like `refusalOf`, but sends no request. */
-  knownRefusalOf(link: Link): ClientError | undefined {
+  /** Like `errorIfUnusable`, but sends no request. */
+  errorIfKnownUnusable(link: Link): ClientError | undefined {
     if (link.isLearned) return undefined;
-    const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
+    const refusal = link.report.tooOld ?? this.enclave.errorIfOutside(link);
     const canCompare = this.isChosen && link.report.clusterId !== undefined;
     if (refusal !== undefined || !canCompare || this.#isInCluster(link)) return refusal;
     const urls = [...this.#ours].map(({ url }) => url).join(', ');
@@ -213,7 +213,7 @@ export class OwnCluster {
   #compare(first: Link, others: readonly Link[]): void {
     this.accepts(first);
     if (this.#ours.size > 0) for (const other of others) this.accepts(other);
-    for (const other of others) this.enclave.refusalOf(other);
+    for (const other of others) this.enclave.errorIfOutside(other);
   }
 }
 

@@ -35,7 +35,7 @@ export class OwnEnclave {
   }
 
   /** Returns an error if the node has named another enclave, and warns the first time. */
-  refusalOf(link: Link): NotReachable | undefined {
+  errorIfOutside(link: Link): NotReachable | undefined {
     if (this.accepts(link) || !this.#isOutside(link)) return undefined;
     const message = `${link.url} is in the enclave '${link.report.enclave}', not '${this.#name}', so this client doesn't use it`;
     this.#warnOnce(link, message);

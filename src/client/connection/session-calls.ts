@@ -2,7 +2,7 @@ import { CURRENT_READ, MAX_BODY_BYTES, OPERATIONS } from '../../contract/session
 import { KEEP_TTL } from '../../wire/conditional-change.js';
 import type { RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
-import { type Refused, refusalOf } from '../errors.js';
+import { errorOfNodeAnswer, type Refused } from '../errors.js';
 import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
 import { type NodeRequest, waitMsOf } from './node-request.js';
 import type { SessionAnswer, SessionCall } from './session-frames.js';
@@ -83,5 +83,5 @@ export function answerOf(
 
 /** Converts an unexpected answer to an error. */
 export function sessionRefusal(url: string, { status, code, body, ttl }: SessionAnswer): Refused {
-  return refusalOf(url, status, code, body, 1000 * ttl || Number.POSITIVE_INFINITY);
+  return errorOfNodeAnswer(url, status, code, body, 1000 * ttl || Number.POSITIVE_INFINITY);
 }

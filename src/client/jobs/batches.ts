@@ -5,7 +5,7 @@ import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import { mayHaveChanged } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
-import { isInterruption, OutcomeUnknown, Refused, refusalOf } from '../errors.js';
+import { errorOfNodeAnswer, isInterruption, OutcomeUnknown, Refused } from '../errors.js';
 import { inlineJson, jsonIn } from '../json-answers.js';
 import { onAbort, type Stopwatch } from '../time.js';
 import { MAX_TASK_BYTES } from './content.js';
@@ -155,7 +155,7 @@ export class Batches implements Lists {
         return repeats.ask({ ...request, earlier: { cause: new Error(error), age, waitOut } });
       // A full node may have had room for a later task. A repeat would add this task behind it.
       if (status === 507 && at < lastAdded && repeats instanceof OrderedRepeats)
-        return Promise.reject(refusalOf('the node', status, code, new TextEncoder().encode(error), 0));
+        return Promise.reject(errorOfNodeAnswer('the node', status, code, new TextEncoder().encode(error), 0));
       return repeats.ask({ ...request, timeoutMs });
     };
   }

@@ -21,17 +21,19 @@ export function malformed({ variable }: ProxySetting): ProxyError {
 
 /** @param cause the proxy's HTTP status, or the error of the connection to it */
 export function proxyError({ variable }: ProxySetting, cause: unknown): ProxyError {
-  return new ProxyError(`the proxy in ${variable} ${typeof cause === 'number' ? refusalOf(cause) : failureOf(cause)}`);
+  return new ProxyError(
+    `the proxy in ${variable} ${typeof cause === 'number' ? statusText(cause) : connectionFailureText(cause)}`,
+  );
 }
 
-function refusalOf(status: number): string {
+function statusText(status: number): string {
   if (status === 407) return 'wants a valid login (407); put user:password@ in its URL';
   if (status === 401) return 'rejected the login (401); check user:password@ in its URL';
   if (status === 403) return 'forbids the connection (403); it must allow CONNECT to this host and port';
   return `did not connect to the target (status ${status})`;
 }
 
-function failureOf(error: unknown): string {
+function connectionFailureText(error: unknown): string {
   const code = platformCode(error);
   if (['ETIMEDOUT', 'UND_ERR_CONNECT_TIMEOUT', 'UND_ERR_HEADERS_TIMEOUT'].includes(code)) return SILENT;
   if (['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE'].includes(code)) return 'closed the connection without a response';
