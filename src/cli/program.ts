@@ -7,7 +7,7 @@ import { checkEncoding } from './argument-encoding.js';
 import { asksForVersion, checkDashedWords } from './dashed-words.js';
 import { DASH_ADVICE, EXIT, reportError, usageError } from './errors.js';
 import { commandNamed, nodeOptionsOf } from './help/help.js';
-import { HELP_LAYOUT } from './help/help-layout.js';
+import { helpLayoutFor } from './help/help-layout.js';
 import { type CliIo, type Finish, lazyActions, say } from './io.js';
 import { columnsOf } from './terminal.js';
 import { addValues } from './values/value-commands.js';
@@ -42,6 +42,7 @@ function withHelpFlag(program: Command, args: readonly string[]): readonly strin
   const path: string[] = [];
   let command = program;
   for (const word of args.slice(1)) {
+    if (word === '--all') continue;
     if (word === 'help' || word.startsWith('-') || command.commands.length === 0) break;
     path.push(word);
     const next = commandNamed(command, word);
@@ -94,17 +95,17 @@ function refuseEarlyDashes(runner: Command, operands: number, needed: number): v
 
 /** Scripts run the value commands in loops, so those don't load the other commands and the node's options. */
 async function programFor(args: readonly string[], io: CliIo, finish: Finish): Promise<Command> {
-  const values = emptyProgram(io);
+  const values = emptyProgram(args, io);
   addValues(values, lazyActions(io, finish));
   if (values.commands.some((command) => command.name() === args[0])) return values;
   const { addCommands } = await import('./all-commands.js');
-  const program = emptyProgram(io);
+  const program = emptyProgram(args, io);
   addCommands(program, io, finish);
   return program;
 }
 
 /** Commander throws `CommanderError` instead of exiting. */
-function emptyProgram(io: CliIo): Command {
+function emptyProgram(args: readonly string[], io: CliIo): Command {
   const program = new Command('repram-node').description(
     'A peer-to-peer in-memory key-value store whose values expire.',
   );
@@ -122,7 +123,7 @@ function emptyProgram(io: CliIo): Command {
     getOutHasColors: () => io.stdout.hasColors === true,
     getErrHasColors: () => io.stderr.hasColors === true,
   });
-  program.configureHelp(HELP_LAYOUT);
+  program.configureHelp(helpLayoutFor(args));
 
   return program;
 }

@@ -1,7 +1,7 @@
 import { type Command, Help, type HelpConfiguration } from 'commander';
 import { styled, wrapped } from '../terminal.js';
 import { widthOf } from '../text-width.js';
-import { EXAMPLES } from './help.js';
+import { COMMON_NODE_FLAGS, EXAMPLES } from './help.js';
 
 const INDENT = '  ';
 const GAP = '  ';
@@ -72,8 +72,26 @@ function formatHelp(command: Command, help: Help): string {
   return `${[usage, description, examples, ...commands, options, ...notes].join('\n\n')}\n`;
 }
 
+/**
+ * Lists only the node's common options. The others aren't marked as hidden, because the manual page, the completions
+ * and the suggestions for a mistyped flag need them.
+ */
+function formatShortStartHelp(start: Command, help: Help): string {
+  const options = COMMON_NODE_FLAGS.flatMap((flag) => start.options.filter(({ long }) => long === flag));
+  const termWidth = Math.max(...options.map((option) => help.optionTerm(option).length));
+  const items = options.map((option) => formatItem(help.optionTerm(option), termWidth, option.description, help));
+  const sections = [
+    `${help.styleTitle('Usage:')} ${help.styleUsage(help.commandUsage(start))}`,
+    start.description(),
+    [help.styleTitle('Common options:'), ...items].join('\n'),
+    ...examplesOf(start, help),
+    help.boxWrap('Run "repram-node start --help --all" for every option.', columnsIn(help)),
+  ];
+  return `${sections.join('\n\n')}\n`;
+}
+
 /** Replaces Commander's layout, which doesn't wrap examples, and wraps nothing on a narrow terminal. */
-export const HELP_LAYOUT: HelpConfiguration = {
+const FULL_LAYOUT: HelpConfiguration = {
   formatItem,
   boxWrap: (text, columns) => wrapped(text, columns).join('\n'),
   // Commander removes the style if the output has no colours.
@@ -86,3 +104,17 @@ export const HELP_LAYOUT: HelpConfiguration = {
   subcommandTerm: (command) => command.name(),
   formatHelp,
 };
+
+/** Only `start` has so many options that its help leaves some out. */
+const SHORT_LAYOUT: HelpConfiguration = {
+  ...FULL_LAYOUT,
+  formatHelp(command, help) {
+    const isNodeStart = command.name() === 'start' && !command.parent?.parent;
+    return isNodeStart ? formatShortStartHelp(command, help) : formatHelp(command, help);
+  },
+};
+
+/** `--all` only modifies `--help`. It isn't an option of `start`, so `start --all` fails instead of starting a node. */
+export function helpLayoutFor(args: readonly string[]): HelpConfiguration {
+  return args.includes('--all') ? FULL_LAYOUT : SHORT_LAYOUT;
+}

@@ -21,6 +21,22 @@ export function nodeOptionsOf(program: Command): readonly Option[] {
   return commandNamed(program, 'start')?.options.filter(({ hidden }) => !hidden) ?? [];
 }
 
+/** The options that `start --help` shows without `--all`, in this order. */
+export const COMMON_NODE_FLAGS: readonly string[] = [
+  '--network',
+  '--peers',
+  '--cluster',
+  '--http-port',
+  '--host',
+  '--address',
+  '--data-dir',
+  '--max-storage-mb',
+  '--cluster-secret-file',
+  '--client-tokens-file',
+  '--config',
+  '--print-config',
+];
+
 /**
  * Examples and notes, printed after each command's help. The first paragraph has one command per line. They have no
  * comments, because zsh passes a pasted comment on as arguments. The other paragraphs are prose, which is wrapped to the terminal.
@@ -38,7 +54,7 @@ Run "repram-node help COMMAND" for a command's arguments and examples.`,
 Examples:
   repram-node start --http-port 8081 --peers localhost:8080
   repram-node --peers '10.0.0.1:8080,[2001:db8::1]:8080'
-  REPRAM_CLUSTER_SECRET_FILE=/run/secrets/repram repram-node start --network private
+  REPRAM_NETWORK=private repram-node --cluster-secret-file /run/secrets/repram
   repram-node start --config repram.toml --print-config
 
 You can leave out "start". Precedence, highest first: flags, REPRAM_* variables, the --config file, defaults.`,

@@ -1,4 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { COMMON_NODE_FLAGS } from '../../../src/cli/help/help.js';
 import { OPTIONS, SETTING_NAMES } from '../../../src/config/options.js';
 import { flagOf, variableOf } from '../../../src/config/value-types.js';
 import { VERSION } from '../../../src/runtime/version.js';
@@ -13,6 +14,8 @@ describe('a usage error exits with 2 and writes only to stderr', () => {
     [['--http-port', '1', 'status'], 'the command "status" must come before any flags'],
     [['\u001b[2J'], 'unknown command "\\x1b[2J"'],
     [['--htp-port', '1'], 'Did you mean --http-port?'],
+    [['start', '--heal-afterr', '1'], 'Did you mean --heal-after?'],
+    [['start', '--all'], "unknown option '--all'"],
     [['--http-port'], 'argument missing'],
     [['get'], "missing required argument 'key'"],
     [['get', 'a', 'b'], 'too many arguments'],
@@ -70,10 +73,20 @@ describe('help', () => {
     expect((await run({}, 'completion', 'bash', 'repram-node help nodes r')).stdout).toBe('rm\n');
   });
 
-  test.each([[['start', '--help']], [['help', 'start']], [['--http-port', '1', '--help']], [['--http-port=1', '-h']]])(
-    '%j lists every node flag with its variable',
-    async (args) => {
-      const { code, stdout, stderr } = await run({}, ...args);
+  test.each(['start --help', 'help start', '--http-port 1 --help', '--http-port=1 -h'])(
+    '%s lists only the common node flags, and says how to get the rest',
+    async (line) => {
+      const { code, stdout, stderr } = await run({}, ...line.split(' '));
+      expect([code, stderr]).toEqual([0, '']);
+      expect(stdout.match(/(?<=^ {2})--[a-z-]+/gm)).toEqual(COMMON_NODE_FLAGS);
+      expect(stdout).toMatch(/Examples:.*repram-node start --help --all/s);
+    },
+  );
+
+  test.each(['start --help --all', 'start --all -h', 'help start --all', 'help --all start', '--http-port 1 -h --all'])(
+    '%s lists every node flag with its variable',
+    async (line) => {
+      const { code, stdout, stderr } = await run({}, ...line.split(' '));
       expect([code, stderr]).toEqual([0, '']);
       const words = stdout.replace(/\s+/g, ' ');
       for (const name of SETTING_NAMES) {
@@ -84,6 +97,10 @@ describe('help', () => {
       }
     },
   );
+
+  test('on "migrate start" is not mistaken for the help on "start"', async () => {
+    expect((await run({}, 'help', 'migrate', 'start')).stdout).toContain('--dry-run  ');
+  });
 
   test('--help is a short list of the commands that points to the node options', async () => {
     const { stdout } = await run({}, '--help');

@@ -13,7 +13,13 @@ const red = (text: string) => `\u001b[31m${text}\u001b[39m`;
 const green = (text: string) => `\u001b[32m${text}\u001b[39m`;
 
 describe('the help', () => {
-  const topics = [[], ...COMMANDS.map((command) => [command]), ['migrate', 'start'], ['omega', 'serve']];
+  const topics = [
+    [],
+    ...COMMANDS.map((command) => [command]),
+    ['start', '--all'],
+    ['migrate', 'start'],
+    ['omega', 'serve'],
+  ];
 
   test.each([50, 80])('fits %i columns, except for single words that are longer', async (columns) => {
     for (const topic of topics) {
