@@ -39,7 +39,7 @@ export const CLUSTER_TIME_HEADER = 'X-REPRAM-Time';
 
 /**
  * A conditional write, a delete or an increment may carry `CLIENT[.SERIAL.OLDEST[.SINCE]]` in this header. A repeat with
- * the same id gets the first result. See "Request ids" in api.md.
+ * the same id gets the first result. See "Request ids" in docs/use/http.md.
  */
 export const REQUEST_ID_HEADER = 'X-REPRAM-Request-Id';
 
