@@ -8,7 +8,7 @@ export interface Prefixes {
   readonly queues: readonly string[];
 }
 
-/** The keys and queues that a token reaches. Every path checks a call's decoded name with `refusalOf`. */
+/** The keys and queues that a token reaches. Every path checks a call's decoded name with `whyOutside`. */
 export class Scope implements Prefixes {
   static readonly ALL: Scope = new Scope({ keys: [''], queues: [''] });
   /** Both lists are in the order of listings, and no prefix starts with another. */
@@ -34,7 +34,7 @@ export class Scope implements Prefixes {
   }
 
   /** Returns the text of the 403, or `undefined` if the call may use the name. */
-  refusalOf(call: { readonly names: Names }, name: string): string | undefined {
+  whyOutside(call: { readonly names: Names }, name: string): string | undefined {
     return this.allows(call.names, name) ? undefined : this.#refusal;
   }
 
@@ -44,8 +44,8 @@ export class Scope implements Prefixes {
     return startsWithAny(prefix, allowed) ? [prefix] : allowed.filter((each) => each.startsWith(prefix));
   }
 
-  /** Like `refusalOf`, for every key under these prefixes. */
-  refusalOfKeys(prefixes: readonly string[]): string | undefined {
+  /** Like `whyOutside`, for every key under these prefixes. */
+  whyKeysOutside(prefixes: readonly string[]): string | undefined {
     return this.covers({ keys: prefixes, queues: [] }) ? undefined : this.#refusal;
   }
 

@@ -20,7 +20,7 @@ import { type DataDir, openDataDir } from '../host/data-dir/data-dir.js';
 import { DefaultKeeper } from '../host/data-dir/default-keeper.js';
 import { stateFolder } from '../host/data-dir/default-path.js';
 import type { Omega } from '../host/omega-io/create-omega.js';
-import { refusalOf } from '../host/omega-io/expired-list.js';
+import { expiredListError } from '../host/omega-io/expired-list.js';
 import { ListRenewal } from '../host/omega-io/list-renewal.js';
 import { createHttpGet } from '../host/omega-io/list-sources.js';
 import { createProvisioner } from '../host/provisioner/create-provisioner.js';
@@ -518,7 +518,7 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs, detectsThaw = 
   node.assessmentLog.start();
   const refused = new Promise<RepramError>((resolve) => {
     void firstRefresh?.then(() => {
-      const error = omega && refusalOf(config, omega);
+      const error = omega && expiredListError(config, omega);
       if (error !== undefined) resolve(error);
     });
   });

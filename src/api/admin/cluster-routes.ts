@@ -46,7 +46,7 @@ export class ClusterRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
-    const refusal = this.#access.refusalOf(req);
+    const refusal = this.#access.whyNotAdmin(req);
     // Dropping Origin suppresses the CORS headers, so other web pages can't read the response.
     delete req.headers.origin;
     if (refusal !== undefined) return replyText(res, refusal.status, refusal.text, refusal.headers);
@@ -81,7 +81,7 @@ function nodeRoutes(parts: AdminParts): AdminRoutes {
         if (answer.kind === 'needs-root') return parts.relay.pass(req, res, { subject: id });
         if (answer.kind === 'outside') return replyRemoved(res);
         if (answer.kind === 'already-removed') return replyJson(res, 200, { status: 'already_removed' });
-        replyText(res, ...refusalOf(id, answer));
+        replyText(res, ...whyNotRemoved(id, answer));
       },
     },
     [DRAIN_PATH]: {
@@ -132,7 +132,7 @@ function unknownNode(id: string): string {
   return `Node ${quoted(id)} not found`;
 }
 
-function refusalOf(
+function whyNotRemoved(
   id: string,
   answer: Exclude<RemovalAnswer, { readonly kind: 'accepted' | 'already-removed' | 'outside' }>,
 ): readonly [status: number, text: string] {

@@ -64,7 +64,7 @@ export class ClientAccess {
   /** Whether the router would allow this call on this key. */
   allows(socket: Socket, token: string | undefined, call: ValueCall, key: string): boolean {
     const holder = this.holderOf(token, socket);
-    return refusalFor(holder, call.permission) === undefined && holder.scope.refusalOf(call, key) === undefined;
+    return refusalFor(holder, call.permission) === undefined && holder.scope.whyOutside(call, key) === undefined;
   }
 
   /**
@@ -74,7 +74,7 @@ export class ClientAccess {
   admit(req: IncomingMessage, res: ServerResponse, path: string): Scope | undefined {
     if (!this.#tokens.areNeeded || this.#openPaths.has(path)) return Scope.ALL;
     const token = shownToken(req);
-    const refusal = this.refusalOf(token, permissionFor(req, path), path, req.socket);
+    const refusal = this.whyNotPermitted(token, permissionFor(req, path), path, req.socket);
     if (refusal !== undefined) {
       replyText(res, refusal.status, refusal.text, refusal.headers);
       return undefined;
@@ -103,7 +103,7 @@ export class ClientAccess {
   }
 
   /** Returns why `token` lacks the permission, or `undefined` if it has it. */
-  refusalOf(
+  whyNotPermitted(
     token: string | undefined,
     permission: Permission,
     path?: string,

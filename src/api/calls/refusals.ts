@@ -20,6 +20,6 @@ export function valid<T>(parsed: Checked<T>): T {
 
 /** Throws `RefusedRequest` unless the scope lets the call use this name. */
 export function checkScope(scope: Scope, call: { readonly names: Names }, name: string): void {
-  const outside = scope.refusalOf(call, name);
+  const outside = scope.whyOutside(call, name);
   if (outside !== undefined) throw new RefusedRequest(outside, 'out_of_scope');
 }

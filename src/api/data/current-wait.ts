@@ -31,7 +31,7 @@ const CUT_OFF: ReadOutcome = {
  */
 export async function waitCurrent(
   core: WaitCore,
-  waits: Pick<Waits, 'refusalOf' | 'hold' | 'currentEntry'>,
+  waits: Pick<Waits, 'whyCannotWait' | 'hold' | 'currentEntry'>,
   { key, address, known, ms, onGone }: CurrentWait,
 ): Promise<ReadOutcome | RefusedWait> {
   if (ms === 0) return core.cluster.calls.read(key);
@@ -43,7 +43,7 @@ export async function waitCurrent(
     entry !== undefined && isNewer(entry) && hasNews(known, entry);
   let entry = waits.currentEntry(key);
   if (!isNews(entry)) {
-    const why = waits.refusalOf(address);
+    const why = waits.whyCannotWait(address);
     if (why !== undefined) return { kind: 'refused', why };
     const lacked = await waits.hold({ key, address, isNews, wantsCutOff: true }, ms, (end) => void gone.then(end));
     entry = lacked ?? waits.currentEntry(key);

@@ -218,7 +218,7 @@ export class DataRoutes {
     let lacked: Entry | undefined;
     if (seconds > 0 && !isNews(req, this.#parts.waits.currentEntry(key))) {
       const address = this.#parts.admission.addressOf(req);
-      const refusal = this.#parts.waits.refusalOf(address);
+      const refusal = this.#parts.waits.whyCannotWait(address);
       if (refusal !== undefined) return replyUnavailable(res, busy(refusal));
       const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff };
       countAsWait(res);

@@ -79,7 +79,7 @@ export class EventStreams<Filter> {
   /** Opens a stream, or responds with 503 if too many are open. `opening` returns the stream's first bytes. */
   serve(req: IncomingMessage, res: ServerResponse, filter: Filter, opening: () => Buffer): void {
     const address = clientAddress(req, this.#proxies);
-    const refusal = this.#refusalOf(address);
+    const refusal = this.#whyTooMany(address);
     if (refusal !== undefined) {
       this.#refused.inc();
       return replyText(res, 503, refusal, RETRY);
@@ -116,7 +116,7 @@ export class EventStreams<Filter> {
     for (const stream of this.#streams.keys()) stream.end();
   }
 
-  #refusalOf(address: string): string | undefined {
+  #whyTooMany(address: string): string | undefined {
     const readers = this.#readers;
     if (this.#streams.size >= this.#most) return `Too many subscribers to ${readers}: the limit is ${this.#most}`;
     let ofAddress = 0;

@@ -115,7 +115,7 @@ export class JobRoutes {
     const args = parseArguments(call, subject, query);
     if (!args.ok) return this.#invalid(args.detail);
     if (data?.byteLength !== 0 && !call.takesData) return this.#invalid(NO_BODY);
-    const outside = scope.refusalOf(call, nameIn(call, args.value));
+    const outside = scope.whyOutside(call, nameIn(call, args.value));
     if (outside !== undefined) return refusal('out_of_scope', outside);
     const ttl = this.#ttlOf(call, args.value, ttlHeader);
     if (!ttl.ok) return this.#invalid(ttl.detail, ttl.code);
@@ -218,7 +218,7 @@ export class JobRoutes {
     const wait: Waiting<JobOutcome> = jobs.outcomes.begin(name, () => {
       const leftMs = endMs - clock.monotonicMs();
       if (Math.round(leftMs) <= 1) return false;
-      why = this.#parts.waits.refusalOf(request.address);
+      why = this.#parts.waits.whyCannotWait(request.address);
       if (why === undefined) void this.#hold(wait, leftMs, request);
       return why === undefined;
     });
@@ -232,7 +232,7 @@ export class JobRoutes {
     ...[key, requestId, waitMs, waitedMs]: Parameters<JobContext['waitForTurn']>
   ): Promise<boolean | string> {
     const { turns } = this.#core.jobs;
-    const early = waitMs === 0 ? false : this.#parts.waits.refusalOf(request.address);
+    const early = waitMs === 0 ? false : this.#parts.waits.whyCannotWait(request.address);
     if (early !== undefined) {
       turns.leave(key, requestId);
       return early;
@@ -246,7 +246,7 @@ export class JobRoutes {
     let why: string | undefined;
     const take: Waiting<Taken> = this.#core.jobs.takes.begin(call, () => {
       if (waitMs === 0) return false;
-      why = this.#parts.waits.refusalOf(request.address);
+      why = this.#parts.waits.whyCannotWait(request.address);
       if (why === undefined) void this.#hold(take, waitMs, request);
       return why === undefined;
     });

@@ -29,7 +29,7 @@ interface McpRouteParts {
   /** Returns a client that reads and writes through this node, with a caller's token. */
   readonly notes: (token: string | undefined) => Repram;
   readonly contact: Contact;
-  readonly access: Pick<ClientAccess, 'refusalOf' | 'holderOf'>;
+  readonly access: Pick<ClientAccess, 'whyNotPermitted' | 'holderOf'>;
   readonly bodies: Pick<BodyReader, 'read' | 'largestBytes'>;
 }
 
@@ -84,19 +84,19 @@ export class McpRoutes {
   /** A forgotten client closes its connections once they are idle. */
   forgetRevoked(): void {
     for (const token of this.#clients.keys())
-      if (this.#parts.access.refusalOf(token, 'read')) this.#clients.delete(token);
+      if (this.#parts.access.whyNotPermitted(token, 'read')) this.#clients.delete(token);
   }
 
   #callerOf(shown: string | undefined): McpCaller {
     const { access } = this.#parts;
     // A node without tokens accepts any, so its callers share one client.
-    const token = access.refusalOf(undefined, 'read') === undefined ? undefined : shown;
+    const token = access.whyNotPermitted(undefined, 'read') === undefined ? undefined : shown;
     const notes = this.#clients.get(token) ?? this.#parts.notes(token);
     this.#clients.set(token, notes);
     return {
       notes,
       scope: access.holderOf(token).scope.limits,
-      whyForbidden: (isReadOnly) => access.refusalOf(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
+      whyForbidden: (isReadOnly) => access.whyNotPermitted(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
     };
   }
 

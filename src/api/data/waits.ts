@@ -117,7 +117,7 @@ export class Waits {
   }
 
   /** Returns why another request from this address can't wait, or `undefined` if it can. */
-  refusalOf(address: string): string | undefined {
+  whyCannotWait(address: string): string | undefined {
     const ofAddress = Math.ceil(this.#most * ADDRESS_SHARE);
     const refusal =
       this.#weight >= this.#most

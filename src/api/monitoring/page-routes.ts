@@ -57,7 +57,7 @@ export class PageRoutes {
     delete req.headers.origin;
     if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     const name = new URLSearchParams(query).get('queue');
-    const outside = name && scope.refusalOf({ names: 'queue' }, name);
+    const outside = name && scope.whyOutside({ names: 'queue' }, name);
     if (outside) return replyRefusal(res, 'out_of_scope', outside);
     const overview = await this.#overview.current(scope);
     const queue = name ? queueDetails(this.#parts.core.jobs, this.#backlogs, name) : undefined;

@@ -149,7 +149,7 @@ export class PeerHandler {
   }
 
   /** Returns an error reply if a required signature is missing. This can be checked before the body is read. */
-  refusalOf(signature: string | undefined): PeerReply | undefined {
+  checkIsSigned(signature: string | undefined): PeerReply | undefined {
     if (!this.#core.keys.areRequired || (signature !== undefined && signature !== '')) return undefined;
     this.#counters.repram_signature_failures_total.inc();
     return MISSING_SIGNATURE;
@@ -487,7 +487,7 @@ export class PeerRoutes {
     if (req.method !== 'POST') return replyMethodNotAllowed(res, ALLOW);
     if (!admission.admitCertificate(req, res, path === BOOTSTRAP_PATH)) return;
     const signature = signatureIn(req.headers);
-    const refusal = handler.refusalOf(signature);
+    const refusal = handler.checkIsSigned(signature);
     if (refusal !== undefined) {
       this.#warnOfJoiner(req, path, refusal);
       return this.#answer(req, res, refusal);

@@ -114,7 +114,7 @@ export function reachOf(config: NodeConfig, isAttached: boolean): Reach {
 }
 
 /** Returns `undefined` if the request may go on to its route. */
-export function refusalOf(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {
+export function checkEntry(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {
   const refusal = refusalInRole(visit, settings, around);
   if (refusal !== undefined || !around.mayAttach) return refusal;
   return mustWait(visit, settings, around) ? { reason: 'undecided', text: UNDECIDED } : undefined;

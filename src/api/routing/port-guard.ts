@@ -28,11 +28,11 @@ import { METRICS_PATH, OVERVIEW_PATH, PAGE_PATH, PROBES } from '../calls/paths.j
 import type { DataPlane } from '../parts/core.js';
 import { OUTSIDER_HEADER } from '../peers/peer-handler.js';
 import {
+  checkEntry,
   type EntryRefusal,
   type EntrySettings,
   entrySettingsOf,
   type RouteKind,
-  refusalOf,
   type Visit,
 } from './entry-rule.js';
 import { type AddressPorts, KnownAddresses } from './known-addresses.js';
@@ -116,29 +116,29 @@ export class PortGuard {
 
   /** For a preflight: whether its page may use the data routes. The request itself is checked in full. */
   admitsPage({ headers }: IncomingMessage): boolean {
-    return this.#refusalOf({ route: 'data', addresses: [], headers }) === undefined;
+    return this.#checkEntry({ route: 'data', addresses: [], headers }) === undefined;
   }
 
   /** Returns `undefined` at once if the request is let in without a new look at the addresses. */
   #check(req: IncomingMessage, path: string): Promise<EntryRefusal | undefined> | undefined {
     const visit = this.#visitOf(req, path);
     if (this.#admits(visit, req.socket)) return undefined;
-    const isUrgent = visit.route === 'peers' && this.#refusalOf(visit)?.reason === 'undecided';
+    const isUrgent = visit.route === 'peers' && this.#checkEntry(visit)?.reason === 'undecided';
     const look = isUrgent ? within(this.#ports.clock, this.#known.look(), LOOKUP_MS) : this.#known.look();
     return look.then(() => (this.#admits(visit, req.socket) ? undefined : this.#refuse(visit)));
   }
 
   #admits(visit: Visit, socket: Socket): boolean {
-    if (this.#refusalOf(visit) !== undefined) return false;
+    if (this.#checkEntry(visit) !== undefined) return false;
     if (visit.route !== 'data' || visit.token === 'process' || socket.destroyed) return true;
     if (!this.#admitted.has(socket)) socket.once('close', () => this.#admitted.delete(socket));
     this.#admitted.set(socket, visit.addresses);
     return true;
   }
 
-  #refusalOf(visit: Visit, known = this.#known.now): EntryRefusal | undefined {
+  #checkEntry(visit: Visit, known = this.#known.now): EntryRefusal | undefined {
     const mayAttach = this.#mayAttach && (visit.route !== 'peers' || !this.#core.formation.needsJoiners);
-    return refusalOf(visit, this.#settings, { ...known, isAttached: this.#isAttached, mayAttach });
+    return checkEntry(visit, this.#settings, { ...known, isAttached: this.#isAttached, mayAttach });
   }
 
   /**
@@ -171,12 +171,12 @@ export class PortGuard {
     if (token === undefined || holder === undefined) return visit;
     if (holder.may !== 'ask') return { ...visit, token: clientTokens.isOwn(token) ? 'process' : 'client' };
     // Nodes read each other's topology. Without a secret, anyone knows their token.
-    const isNode = path === TOPOLOGY_PATH && peerCertificates?.refusalOf(socket) === undefined;
+    const isNode = path === TOPOLOGY_PATH && peerCertificates?.whyUntrusted(socket) === undefined;
     return isNode ? { ...visit, route: 'peers' } : visit;
   }
 
   #refuse(visit: Visit): EntryRefusal {
-    const refusal = this.#refusalOf(visit) as EntryRefusal;
+    const refusal = this.#checkEntry(visit) as EntryRefusal;
     const { reason, text, stranger = '' } = refusal;
     const nowMs = this.#ports.clock.monotonicMs();
     if (reason === 'undecided') return refusal;
@@ -194,7 +194,7 @@ export class PortGuard {
     if (!this.#isAttached && !this.#mayAttach) return;
     const known = this.#known.withoutLookup;
     for (const [socket, addresses] of this.#admitted)
-      if (this.#refusalOf(plainVisit(addresses), known)) socket.destroy();
+      if (this.#checkEntry(plainVisit(addresses), known)) socket.destroy();
   }
 }
 

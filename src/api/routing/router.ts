@@ -194,7 +194,8 @@ export class Router {
       mcp.forgetRevoked();
     });
     this.#access = access;
-    const mayNameQueues = (): boolean => config.protectMetrics || access.refusalOf(undefined, 'read') === undefined;
+    const mayNameQueues = (): boolean =>
+      config.protectMetrics || access.whyNotPermitted(undefined, 'read') === undefined;
     registerQueueGauges(metrics, core, mayNameQueues);
     this.#values = new DataRoutes(parts);
     this.plain = new PlainRoutes({ ...parts, log, guard: this.guard, access, data: this.#values, unread });

@@ -65,12 +65,12 @@ const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 export interface CallParts {
   readonly core: Pick<Core, 'self' | 'store' | 'cluster' | 'state' | 'tree' | 'ttl'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
-  readonly access: Pick<ClientAccess, 'refusalOf' | 'revision' | 'holderOf' | 'isNarrowed'>;
+  readonly access: Pick<ClientAccess, 'whyNotPermitted' | 'revision' | 'holderOf' | 'isNarrowed'>;
   readonly changes: Pick<ValueChanges, 'start'>;
   readonly counts: Pick<CallCounts, 'countSessionCall'>;
   readonly jobs: Pick<JobRoutes, 'answer'>;
   readonly memberList: Pick<MemberList, 'newsFor'>;
-  readonly waits: Pick<Waits, 'refusalOf' | 'hold' | 'currentEntry'>;
+  readonly waits: Pick<Waits, 'whyCannotWait' | 'hold' | 'currentEntry'>;
   readonly watch: Pick<WatchRoutes, 'poll'>;
 }
 
@@ -104,7 +104,7 @@ export class SessionCalls {
     this.#counters.repram_session_calls_total.inc();
     try {
       const declared = CALL_BY_CODE.get(call.operation) ?? JOB_BY_CODE.get(call.operation);
-      const refusal = this.#refusalOf(session, call, declared);
+      const refusal = this.#checkAdmission(session, call, declared);
       if (refusal !== undefined) session.answer(call.operation, refusal);
       else if (declared === undefined) session.answer(call.operation, this.#invalid(call, 'Unknown operation'));
       else if (declared.kind === 'job') void this.#job(session, detached(call), declared);
@@ -191,7 +191,11 @@ export class SessionCalls {
   }
 
   /** Runs the checks in the same order as for HTTP data requests. */
-  #refusalOf(session: Session, call: DecodedCall, declared: ValueCall | JobRoute | undefined): CallAnswer | undefined {
+  #checkAdmission(
+    session: Session,
+    call: DecodedCall,
+    declared: ValueCall | JobRoute | undefined,
+  ): CallAnswer | undefined {
     const { admission, core } = this.#parts;
     const departure = this.#departureOf(call);
     if (whyNotServing(core.state.now) === 'draining') return departure;
@@ -218,7 +222,7 @@ export class SessionCalls {
     const rights = this.#rightsOf(session);
     const refusal = rights[declared.permission];
     if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
-    const outside = rights.holder.scope.refusalOf(declared, name);
+    const outside = rights.holder.scope.whyOutside(declared, name);
     return outside === undefined ? undefined : outOfScope(call, outside);
   }
 
@@ -226,8 +230,8 @@ export class SessionCalls {
     const { access } = this.#parts;
     const { rights, token } = session;
     if (rights?.revision === access.revision) return rights;
-    const read = access.refusalOf(token, 'read');
-    const write = access.refusalOf(token, 'write');
+    const read = access.whyNotPermitted(token, 'read');
+    const write = access.whyNotPermitted(token, 'write');
     session.rights = { revision: access.revision, holder: access.holderOf(token), read, write };
     return session.rights;
   }
@@ -313,7 +317,7 @@ export class SessionCalls {
     }
     const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
     if (isNews(waits.currentEntry(key))) return this.#read(session, call, declared, key);
-    const refusal = waits.refusalOf(address);
+    const refusal = waits.whyCannotWait(address);
     if (refusal !== undefined) return session.answer(call.operation, unavailable(call, busy(refusal)));
     const answer = async (lacked: Entry | undefined): Promise<CallAnswer> =>
       lacked
@@ -337,7 +341,7 @@ export class SessionCalls {
     this.#hold(session, call, declared, prefix, async (ms, onGone) => {
       const events = await this.#parts.watch.poll({ prefixes, wantsCutOff: session.wantsCutOff }, position, ms, onGone);
       // The token may have lost some of the prefixes by now.
-      const outside = this.#rightsOf(session).holder.scope.refusalOfKeys(prefixes);
+      const outside = this.#rightsOf(session).holder.scope.whyKeysOutside(prefixes);
       if (outside !== undefined) return outOfScope(call, outside);
       return events === undefined
         ? refuse(call, 503, 'Too many subscribers to key changes', 10)

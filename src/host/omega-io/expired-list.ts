@@ -9,7 +9,7 @@ import type { Omega } from './create-omega.js';
  * find any peers and would treat its own copy of a write as a quorum. There is no error if the node has configured
  * peers or is on a private network, since it can then join without a list.
  */
-export function refusalOf(
+export function expiredListError(
   config: Pick<NodeConfig, 'network' | 'peers' | 'seedDomains'>,
   omega: Pick<Omega, 'status'>,
 ): RepramError | undefined {

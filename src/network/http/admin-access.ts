@@ -36,7 +36,7 @@ export class AdminAccess {
   }
 
   /** Returns `undefined` if the request is allowed. */
-  refusalOf(req: IncomingMessage): AccessRefusal | undefined {
+  whyNotAdmin(req: IncomingMessage): AccessRefusal | undefined {
     if (this.#digest === undefined) {
       const why = whyNotLocal(req);
       if (why === undefined) return undefined;

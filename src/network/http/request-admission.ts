@@ -155,9 +155,9 @@ export function rateLimitFor(req: IncomingMessage, options: AdmissionOptions): n
 
 /** Authorizes peers by their TLS certificate. Each method returns the reason for rejection, or `undefined`. */
 export interface PeerCertificates {
-  refusalOf(socket: Socket): string | undefined;
-  /** Like `refusalOf`, for a joining node. Also checks that our TLS mode lets us connect back to that node. */
-  refusalOfJoiner(req: IncomingMessage): string | undefined;
+  whyUntrusted(socket: Socket): string | undefined;
+  /** Like `whyUntrusted`, for a joining node. Also checks that our TLS mode lets us connect back to that node. */
+  whyCannotDialBack(req: IncomingMessage): string | undefined;
 }
 
 /**
@@ -253,7 +253,8 @@ export class RequestAdmission {
    */
   admitCertificate(req: IncomingMessage, res: ServerResponse, isJoining: boolean): boolean {
     const refusal =
-      this.#certificates?.refusalOf(req.socket) ?? (isJoining ? this.#certificates?.refusalOfJoiner(req) : undefined);
+      this.#certificates?.whyUntrusted(req.socket) ??
+      (isJoining ? this.#certificates?.whyCannotDialBack(req) : undefined);
     if (refusal === undefined) return true;
     if (this.#admit(this.#limiters.clients, req, res)) replyText(res, 403, refusal);
     return false;
@@ -271,7 +272,7 @@ export class RequestAdmission {
   refusalOfUpgrade(req: IncomingMessage): string | undefined {
     const tooMany = this.refusalOfSession(req);
     if (tooMany !== undefined) return tooMany;
-    const refusal = this.#certificates?.refusalOf(req.socket);
+    const refusal = this.#certificates?.whyUntrusted(req.socket);
     return refusal === undefined ? undefined : rawResponse(403, refusal);
   }
 

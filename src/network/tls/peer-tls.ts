@@ -74,7 +74,7 @@ export class PeerTls {
    * Returns the rejection text if the connection isn't from a trusted peer. The text must contain "certificate",
    * because joining nodes look for that word.
    */
-  refusalOf(socket: Socket): string | undefined {
+  whyUntrusted(socket: Socket): string | undefined {
     const { credentials, mode } = this.#tls;
     if (credentials.ca === undefined || hasGoodCertificate(socket)) return undefined;
     if (mode !== 'require' && !(socket instanceof TLSSocket)) return undefined;
@@ -88,7 +88,7 @@ export class PeerTls {
    * `prefer` mode accepts both TLS and plaintext. Any other joiner accepts only the kind of connection that it used to
    * reach us.
    */
-  refusalOfJoiner({ socket, headers }: IncomingMessage): string | undefined {
+  whyCannotDialBack({ socket, headers }: IncomingMessage): string | undefined {
     const isDialledByTls = this.#tls.mode !== 'allow';
     const takesBoth = headers[TLS_HEADER] === 'allow' || headers[TLS_HEADER] === 'prefer';
     if (takesBoth || socket instanceof TLSSocket === isDialledByTls) return undefined;

@@ -45,7 +45,7 @@ test.each([
 test('a node at its limit on waiters rejects only the calls that would have to wait', async () => {
   const { url } = await nodes.substrate('full');
   await vi.waitUntil(async () => (await fetch(`${url}/readyz`)).ok, { timeout: 60_000 });
-  vi.spyOn(Waits.prototype, 'refusalOf').mockReturnValue('Too many');
+  vi.spyOn(Waits.prototype, 'whyCannotWait').mockReturnValue('Too many');
   const call = async (method, path, body = undefined) => (await fetch(`${url}/v1/${path}`, { method, body })).text();
 
   expect(await call('GET', 'data/key?wait=5m')).toContain('Too many');

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { entrySettingsOf, reachOf, refusalOf } from '../../../src/api/routing/entry-rule.js';
+import { checkEntry, entrySettingsOf, reachOf } from '../../../src/api/routing/entry-rule.js';
 import { reachText } from '../../../src/basics/reach.js';
 import { rangeList } from '../../../src/config/address-ranges.js';
 import { originList } from '../../../src/config/origin-list.js';
@@ -20,7 +20,7 @@ const ATTACHED = { isAttached: true };
 function reasonFor(visit, { isAttached = false, mayAttach = false, ...config } = {}) {
   const settings = entrySettingsOf({ ...defaultConfig(), address: 'Node.example', ...config }, 'box');
   const around = { isAttached, mayAttach, own: new Set([OWN]), peers: new Set([SEED]) };
-  return refusalOf({ route: 'data', addresses: [LAN], headers: {}, ...visit }, settings, around)?.reason;
+  return checkEntry({ route: 'data', addresses: [LAN], headers: {}, ...visit }, settings, around)?.reason;
 }
 
 const routesFor = (visit, config) => ROUTES.filter((route) => !reasonFor({ route, ...visit }, config)).join(' ');
@@ -154,7 +154,7 @@ describe('pages', () => {
   function adviceFor(headers, visit = {}, config = {}) {
     const settings = entrySettingsOf({ ...defaultConfig(), ...config });
     const around = { isAttached: false, own: new Set(), peers: new Set() };
-    return refusalOf(
+    return checkEntry(
       { route: 'data', addresses: [LAN], headers: { ...BROWSER, ...headers }, ...visit },
       settings,
       around,
@@ -201,7 +201,7 @@ it.each([
 ])('a node with a secret and tokens names what its %s routes lack', (route, remedy) => {
   const settings = entrySettingsOf({ ...defaultConfig(), ...TOKENS });
   const around = { isAttached: false, own: new Set(), peers: new Set() };
-  const text = refusalOf({ route, addresses: [STRANGER], headers: {} }, settings, around)?.text;
+  const text = checkEntry({ route, addresses: [STRANGER], headers: {} }, settings, around)?.text;
   expect(text).toContain(remedy);
   expect(text).not.toContain('REPRAM_CLUSTER_SECRET');
 });

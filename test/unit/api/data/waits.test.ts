@@ -49,12 +49,12 @@ test('limits waiting requests in total and per address', () => {
   const { metrics, waits, hold } = setUp();
   waits.limitConnections(16);
   for (const address of ['192.0.2.1', '192.0.2.1', '192.0.2.2', '192.0.2.3']) void hold(address, 'k', 1000);
-  expect(waits.refusalOf('192.0.2.1')).toBe(
+  expect(waits.whyCannotWait('192.0.2.1')).toBe(
     'Too many requests from this address are waiting for values: the limit is 2',
   );
-  expect(waits.refusalOf('192.0.2.2')).toBeUndefined();
+  expect(waits.whyCannotWait('192.0.2.2')).toBeUndefined();
   for (const address of ['4', '5', '6', '7']) void hold(`192.0.2.${address}`, 'k', 1000);
-  expect(waits.refusalOf('192.0.2.8')).toBe('Too many requests are waiting for values: the limit is 8');
+  expect(waits.whyCannotWait('192.0.2.8')).toBe('Too many requests are waiting for values: the limit is 8');
   expect(metrics.value('repram_waits_refused_total')).toBe(2);
 });
 
@@ -82,10 +82,10 @@ test('limits the bytes of keys by counting a long key several times', async () =
   const { clock, metrics, waits, hold } = setUp();
   waits.limitConnections(32);
   const waiting = [hold('192.0.2.1', longestKey(1), 1000)];
-  expect(waits.refusalOf('192.0.2.1')).toContain('from this address');
+  expect(waits.whyCannotWait('192.0.2.1')).toContain('from this address');
   for (const i of [2, 3, 4]) waiting.push(hold(`192.0.2.${i}`, longestKey(i), 1000));
-  expect([waits.refusalOf('192.0.2.5'), metrics.value('repram_waits')]).toEqual([expect.stringContaining('16'), 4]);
+  expect([waits.whyCannotWait('192.0.2.5'), metrics.value('repram_waits')]).toEqual([expect.stringContaining('16'), 4]);
   clock.advance(1100);
   await Promise.all(waiting);
-  expect(waits.refusalOf('192.0.2.1')).toBeUndefined();
+  expect(waits.whyCannotWait('192.0.2.1')).toBeUndefined();
 });

@@ -242,10 +242,10 @@ describe('with a secret', () => {
   });
 
   test('rejects an unsigned request before reading its body, and counts it once', () => {
-    expect(handler(SECRET).refusalOf(undefined)).toMatchObject({ status: 403 });
+    expect(handler(SECRET).checkIsSigned(undefined)).toMatchObject({ status: 403 });
     expect(bench.metrics.value('repram_signature_failures_total')).toBe(1);
-    expect(handler(SECRET).refusalOf('any')).toBeUndefined();
-    expect(handler().refusalOf(undefined)).toBeUndefined();
+    expect(handler(SECRET).checkIsSigned('any')).toBeUndefined();
+    expect(handler().checkIsSigned(undefined)).toBeUndefined();
   });
 
   test('does not treat other 403 responses as signature failures', () => {

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { defaultConfig } from '../../../../src/config/resolve.js';
 import { createOmega, type OmegaConfig } from '../../../../src/host/omega-io/create-omega.js';
-import { refusalOf } from '../../../../src/host/omega-io/expired-list.js';
+import { expiredListError } from '../../../../src/host/omega-io/expired-list.js';
 import { ListRenewal } from '../../../../src/host/omega-io/list-renewal.js';
 import type { HttpGetAnswer, TxtAnswer } from '../../../../src/omega/ports.js';
 import type { OmegaStatus } from '../../../../src/omega/refresher.js';
@@ -257,21 +257,21 @@ describe('refusal', () => {
     return { status: () => (state === 'none' ? status : { ...status, list }) };
   }
 
-  describe('refusalOf', () => {
+  describe('expiredListError', () => {
     it('stops a public node that has only an expired list, and explains why', () => {
-      const refusal = refusalOf({ network: 'public', peers: [] }, omega('expired'));
+      const refusal = expiredListError({ network: 'public', peers: [] }, omega('expired'));
       expect(refusal?.code).toBe('NO_ROOT_LIST');
       expect(refusal?.message).toContain('EXPIRED: the cached root list expired at 2027-01-15T08:00:00Z');
       expect(refusal?.message).toContain('(dns net.test: DNS_FAILED)');
     });
 
     it.each(['none', 'valid', 'grace'] as const)('lets a public node run if its list state is %s', (state) => {
-      expect(refusalOf({ network: 'public', peers: [] }, omega(state))).toBeUndefined();
+      expect(expiredListError({ network: 'public', peers: [] }, omega(state))).toBeUndefined();
     });
 
     it('needs no list with explicit peers or on a private network', () => {
-      expect(refusalOf({ network: 'public', peers: [PEER] }, omega('expired'))).toBeUndefined();
-      expect(refusalOf({ network: 'private', peers: [] }, omega('expired'))).toBeUndefined();
+      expect(expiredListError({ network: 'public', peers: [PEER] }, omega('expired'))).toBeUndefined();
+      expect(expiredListError({ network: 'private', peers: [] }, omega('expired'))).toBeUndefined();
     });
   });
 });

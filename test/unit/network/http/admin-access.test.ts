@@ -13,7 +13,7 @@ describe('with a token', () => {
     ['through a proxy', '127.0.0.1', { host: 'node.example', 'x-forwarded-for': '192.0.2.1', via: '1.1 proxy' }],
   ])('admits a request that presents it %s', (_, address, headers) => {
     for (const authorization of [`Bearer ${TOKEN}`, `bearer  ${TOKEN}`]) {
-      expect(access.refusalOf(fakeRequest({ ...headers, authorization }, address))).toBeUndefined();
+      expect(access.whyNotAdmin(fakeRequest({ ...headers, authorization }, address))).toBeUndefined();
     }
   });
 
@@ -26,7 +26,7 @@ describe('with a token', () => {
     ['the token with a suffix', { authorization: `Bearer ${TOKEN}s` }, 403],
     ['the token in upper case', { authorization: `Bearer ${TOKEN.toUpperCase()}` }, 403],
   ])('rejects a request that presents %s, even on loopback', (_, headers, status) => {
-    const refusal = access.refusalOf(fakeRequest({ ...LOCAL, ...headers }, '127.0.0.1'));
+    const refusal = access.whyNotAdmin(fakeRequest({ ...LOCAL, ...headers }, '127.0.0.1'));
     expect(refusal).toMatchObject({ status, headers: status === 401 ? ['WWW-Authenticate', 'Bearer'] : [] });
     expect(refusal?.text).not.toContain(TOKEN);
   });
@@ -43,7 +43,7 @@ describe('without a token', () => {
     ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'none' }],
     ['127.0.0.1', { ...LOCAL, authorization: 'Bearer of-another-node' }],
   ])('admits a request from the same machine: %s, %j', (address, headers) => {
-    expect(access.refusalOf(fakeRequest(headers, address))).toBeUndefined();
+    expect(access.whyNotAdmin(fakeRequest(headers, address))).toBeUndefined();
   });
 
   test.each([
@@ -69,7 +69,7 @@ describe('without a token', () => {
     ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'cross-site' }, 'a cross-origin web page'],
     ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'same-site' }, 'a cross-origin web page'],
   ])('rejects other requests, and explains why and what to do: %s, %j', (address, headers, why) => {
-    const refusal = access.refusalOf(fakeRequest(headers, address));
+    const refusal = access.whyNotAdmin(fakeRequest(headers, address));
     expect(refusal).toMatchObject({ status: 401, headers: ['WWW-Authenticate', 'Bearer'] });
     expect(refusal?.text).toContain(why);
     expect(refusal?.text).toContain('REPRAM_ADMIN_TOKEN or --admin-token-file');
@@ -78,6 +78,6 @@ describe('without a token', () => {
   test('rejects HTTP/1.0, because a proxy using it may add no headers', () => {
     const req = fakeRequest(LOCAL, '127.0.0.1');
     req.httpVersionMinor = 0;
-    expect(access.refusalOf(req)).toMatchObject({ status: 401, text: expect.stringContaining('HTTP/1.0') });
+    expect(access.whyNotAdmin(req)).toMatchObject({ status: 401, text: expect.stringContaining('HTTP/1.0') });
   });
 });
