@@ -1,5 +1,5 @@
 // The file that `export` writes and `import` reads. Users keep such files, so
-// docs/operate/export.md specifies the format.
+// docs/reference/export-files.md specifies the format.
 
 import { crc32 } from 'node:zlib';
 import { valueJson } from '../../api/calls/inline-values.js';
