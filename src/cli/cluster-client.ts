@@ -1,4 +1,4 @@
-import { authorization, followRedirects, headerText, reasonOf } from '../api/client/exchange.js';
+import { authorization, followReplacement, headerText, reasonOf } from '../api/client/exchange.js';
 import { discoverIn } from '../client/arguments.js';
 import type { Client } from '../client/client.js';
 import type { Exchange, HttpReply } from '../client/connection/exchange.js';
@@ -85,7 +85,7 @@ function exchangeOver(request: HttpRequest, token: string | undefined): Exchange
     const headers = { ...given, ...authorization(isAnonymous ? undefined : token) };
     const content = body === undefined ? {} : { body: typeof body === 'string' ? Buffer.from(body) : body };
     let last = url + path;
-    const answer = await followRedirects(
+    const answer = await followReplacement(
       { origin, path: last.slice(origin.length) },
       MAX_TIMEOUT_MS,
       async (place, timeoutMs) => {

@@ -66,7 +66,7 @@ import {
   authorization,
   dataPath,
   expectNode,
-  followRedirects,
+  followReplacement,
   headerSeconds,
   headerText,
   idPath,
@@ -360,7 +360,7 @@ export class ApiClient {
       const { status, headers = {} } = stream;
       return this.#identified(path, { status, headers, body: await readBody(stream.body, MAX_JSON_BYTES) });
     };
-    const { body, ...head } = await this.#ask(path, (place, ms) => followRedirects(place, ms, open), signal);
+    const { body, ...head } = await this.#ask(path, (place, ms) => followReplacement(place, ms, open), signal);
     if (body instanceof Uint8Array) throw refused(this.url, { ...head, body });
     return body;
   }
@@ -415,7 +415,7 @@ export class ApiClient {
     const { origin, prefix } = this.#node;
     const request = (place: RequestLocation, leftMs: number) =>
       this.#ports.request({ ...call, ...place, ...this.#shownAt(place, path), timeoutMs: leftMs });
-    return this.#identified(path, await followRedirects({ origin, path: prefix + path }, timeoutMs, request));
+    return this.#identified(path, await followReplacement({ origin, path: prefix + path }, timeoutMs, request));
   }
 
   /** Adds `NODE_HEADER` if the answer comes from an upstream node that omits it. */

@@ -2,6 +2,7 @@ import { durationText } from '../../basics/duration.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { isName, printable } from '../../basics/text.js';
+import { followRedirects } from '../../client/redirects.js';
 import { type Reply, STORED, unidentifiedText } from '../../client/upstream.js';
 import { bearerToken } from '../../config/tokens.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
@@ -10,7 +11,6 @@ import {
   DATA_PREFIX,
   ERROR_HEADER,
   FAILURES,
-  MAX_MOVES,
   mayMove,
   NODE_HEADER,
   PROXY_HINT,
@@ -130,25 +130,21 @@ export type RequestLocation = Pick<HttpCall, 'origin' | 'path'>;
  * Sends a request and follows the 307 redirects that a replaced node returns. Returns the final response. The redirect
  * path is used verbatim, because `URL` would normalise it and break keys such as `..`.
  */
-export async function followRedirects<T extends Head>(
+export function followReplacement<T extends Head>(
   first: RequestLocation,
   timeoutMs: number,
   ask: (place: RequestLocation, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
   const deadlineMs = performance.now() + timeoutMs;
-  let answer = await ask(first, timeoutMs);
-  let place: RequestLocation | undefined = first;
-  for (let redirects = 0; redirects < MAX_MOVES; redirects++) {
-    place = nextPlace(place, answer);
-    if (place === undefined) return answer;
-    const { origin } = place;
-    answer = await ask(place, Math.max(1, Math.ceil(deadlineMs - performance.now()))).catch((error: unknown) => {
+  const send = (place: RequestLocation): Promise<T> => {
+    if (place === first) return ask(first, timeoutMs);
+    return ask(place, Math.max(1, Math.ceil(deadlineMs - performance.now()))).catch((error: unknown) => {
       throw error instanceof RepramError
         ? error
-        : unreachable(`${origin} (redirected from ${first.origin})`, error, timeoutMs);
+        : unreachable(`${place.origin} (redirected from ${first.origin})`, error, timeoutMs);
     });
-  }
-  return answer;
+  };
+  return followRedirects(first, send, nextPlace);
 }
 
 /** Returns the redirect target, or `undefined` if there is none or it is unsafe to follow. */

@@ -2,43 +2,26 @@ import { isProxyError } from '../transport/proxy-error.js';
 import type { HttpOptions } from './http-call.js';
 import { createSender, type Reply } from './sender.js';
 
-/** The same limit as in the built-in `fetch`. */
-const MAX_REDIRECTS = 20;
-
-/** Returns as much of `fetch` as our client uses: headers are a plain object, and a body is a string or a blob. */
+/**
+ * Returns as much of `fetch` as our client uses: headers are a plain object, and a body is a string or a blob. It returns
+ * a redirect like any other response, and the client follows it.
+ */
 export function createFetch(options: HttpOptions): typeof fetch {
   const send = createSender(options);
-  return async (input, { method = 'GET', headers: given, body: content, signal, redirect } = {}) => {
+  return async (input, { method = 'GET', headers: given, body: content, signal } = {}) => {
     const body = await bodyOf(content);
     const headers = { ...(given as Record<string, string>) };
+    const { origin, pathname, search } = new URL(String(input));
     const fail = (cause: unknown): never => {
       throw signal?.aborted || isProxyError(cause) ? cause : new TypeError('fetch failed', { cause });
     };
-    let url = new URL(String(input));
-    for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-      const { origin, pathname, search, href } = url;
-      const reply = await send({ origin, path: pathname + search, method, headers, body, signal }).catch(fail);
-      const { location } = reply.headers;
-      if (typeof location !== 'string' || !isRedirect(reply.status, method) || redirect === 'manual') {
-        if (redirects === 0) return responseOf(reply);
-        return Object.defineProperties(responseOf(reply), { redirected: { value: true }, url: { value: href } });
-      }
-      reply.source.resume();
-      url = new URL(location, url);
-      // The client decides whether another origin gets the token.
-      if (url.origin !== origin) delete headers['authorization'];
-    }
-    return fail(new Error('redirect count exceeded'));
+    return responseOf(await send({ origin, path: pathname + search, method, headers, body, signal }).catch(fail));
   };
 }
 
 async function bodyOf(body: RequestInit['body']): Promise<Uint8Array | string | undefined> {
   if (!body) return undefined;
   return typeof body === 'string' ? body : new Uint8Array(await (body as Blob).arrayBuffer());
-}
-
-function isRedirect(status: number, method: string): boolean {
-  return status === 307 || status === 308 || (method === 'GET' && status >= 301 && status <= 303);
 }
 
 function responseOf({ status, headers, body, source }: Reply): Response {

@@ -2,6 +2,7 @@ import { getEventListeners, once } from 'node:events';
 import { createServer, type RequestListener, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { fetchOf } from '../../../src/client/connection/exchange.js';
 import { createFetch } from '../../../src/network/requests/fetch.js';
 import { createHttpStreams } from '../../../src/network/requests/http.js';
 import type { StreamCall } from '../../../src/network/requests/http-call.js';
@@ -70,27 +71,55 @@ describe.each([
   ['our fetch', createFetch({})],
   ['the built-in fetch', fetch],
 ])('%s', (_, send) => {
-  const headers = { authorization: 'Bearer token' };
   const echo: RequestListener = async (req, res) =>
     res.end(`${req.method} ${req.headers.authorization} ${await text(req)}`);
+  const ask = fetchOf(send, 'token');
 
-  test.each([307, 308])('resends the body to another origin after a %i, but not the token', async (status) => {
-    const location = `${await serve(echo)}/a%2Fb?c`;
+  describe.each([
+    ['a plain request', {}],
+    ['a request that shows its first headers', { onHeaders: () => undefined }],
+  ])('%s', (_, extras) => {
+    test.each([301, 307, 308])('resends the body to another server after a %i, but not the token', async (status) => {
+      const location = `${await serve(echo)}/a%2Fb?c`;
+      const redirect = vi.fn<RequestListener>((_req, res) => res.writeHead(status, { location }).end());
+      const response = await ask(await serve(redirect), '/k', { ...extras, method: 'DELETE', body: new Blob(['é']) });
+      expect(response).toMatchObject({ redirected: true, url: location });
+      expect(await response.text()).toBe('DELETE undefined é');
+      expect(redirect).toHaveBeenCalledOnce();
+    });
+
+    test('sends the token to the same path on another node', async () => {
+      const target = await serve((req, res) => (req.headers.authorization ? echo(req, res) : res.writeHead(401).end()));
+      const url = await serve((req, res) => res.writeHead(307, { location: target + req.url }).end());
+      const response = await ask(url, '/k?ttl=1', { ...extras, method: 'PUT', body: 'v' });
+      expect(await response.text()).toBe('PUT Bearer token v');
+    });
+
+    test('keeps the token within an origin', async () => {
+      const url = await serve((req, res) =>
+        req.url === '/' ? res.writeHead(302, { location: '/next' }).end() : echo(req, res),
+      );
+      expect(await (await ask(url, '/', extras)).text()).toBe('GET Bearer token ');
+    });
+
+    test('stops following a redirect loop', async () => {
+      const url = await serve((_req, res) => res.writeHead(307, { location: '/' }).end());
+      const end = await ask(url, '/', extras).then(
+        ({ status }) => status,
+        ({ cause }) => cause.message,
+      );
+      // The built-in fetch follows redirects itself, and has its own limit.
+      expect(end).toBe(send === fetch ? 'redirect count exceeded' : 307);
+    });
+  });
+
+  test.each([
+    [302, 'POST', '/next'],
+    [303, 'PUT', '/next'],
+    [307, 'GET', 'data:,text'],
+  ])('does not follow a %i for %s to %s', async (status, method, location) => {
     const url = await serve((_req, res) => res.writeHead(status, { location }).end());
-    const response = await send(url, { method: 'DELETE', headers, body: new Blob(['é']) });
-    expect([response.redirected, response.url, await response.text()]).toEqual([true, location, 'DELETE undefined é']);
-  });
-
-  test('keeps the token within an origin', async () => {
-    const url = await serve((req, res) =>
-      req.url === '/' ? res.writeHead(302, { location: '/next' }).end() : echo(req, res),
-    );
-    expect(await (await send(url, { headers })).text()).toBe('GET Bearer token ');
-  });
-
-  test('stops following a redirect loop', async () => {
-    const url = await serve((_req, res) => res.writeHead(307, { location: '/' }).end());
-    await expect(send(url)).rejects.toMatchObject({ cause: { message: 'redirect count exceeded' } });
+    expect(await ask(url, '/', { method, onHeaders: () => undefined })).toMatchObject({ status, redirected: false });
   });
 
   test.each([204, 205, 304])('returns a %i without a body', async (status) => {
