@@ -6,7 +6,7 @@ import { type Acquired, type Caller, Claimant, type ClaimContext } from './calls
 import { type ChangeCall, Changes, marksOf } from './calls/conditional.js';
 import { inheritedIn } from './calls/inherited-keys.js';
 import { type Kept, keep } from './calls/keep.js';
-import { askInfo, headInfo, type KeyListPage, keyPage, type ListQuery, listing, listKeys } from './calls/keys.js';
+import { askInfo, headInfo, type KeyPage, keyPage, type ListQuery, listing, listKeys } from './calls/keys.js';
 import { listLocks } from './calls/locks.js';
 import { changeMany, keysIn, valuesIn } from './calls/many.js';
 import { type PlainPut, Puts } from './calls/puts.js';
@@ -150,7 +150,7 @@ export class Client extends Reader implements Repram {
     this.#nodes.cutOffWarning.warn = warn;
   }
 
-  keyPage(prefix: string, after: string | undefined, limit: number): Promise<KeyListPage> {
+  keyPage(prefix: string, after: string | undefined, limit: number): Promise<KeyPage> {
     return keyPage(this.#nodes, { prefix, after, ...this.#readingOf({}) }, limit);
   }
 
@@ -364,12 +364,12 @@ export class Client extends Reader implements Repram {
 
   /** Requests `/v1/status`. Not public: the MCP server reads its token's scope from it. */
   askStatus(signal: AbortSignal): ReturnType<Nodes['ask']> {
-    return this.#nodes.ask({ method: 'GET', path: '/v1/status', signal });
+    return this.#nodes.ask({ type: 'plain', method: 'GET', path: '/v1/status', signal });
   }
 
   /** Not public: the MCP server learns from it whether a node responds, and whether that node is cut off. */
   askHealth(): ReturnType<Nodes['ask']> {
-    return this.#nodes.ask({ method: 'GET', path: HEALTH_PATH, signal: undefined });
+    return this.#nodes.ask({ type: 'plain', method: 'GET', path: HEALTH_PATH, signal: undefined });
   }
 
   async #claim<T>(

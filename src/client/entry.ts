@@ -26,7 +26,7 @@ export interface ClientAnswer {
   readonly doubt?: OutcomeUnknown | undefined;
   /** Replaces `bytes` if the answer was one of a list's results. */
   readonly json?: object | undefined;
-  /** For a request with `isOnce`: waits until it can no longer take effect. */
+  /** For a list: waits until it can no longer take effect. */
   readonly waitOut?: ((signal: AbortSignal | undefined) => Promise<void>) | undefined;
 }
 

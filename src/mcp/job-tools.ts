@@ -87,7 +87,7 @@ const listTasks = tool(
       ...progressOf(task),
       ...Object.fromEntries(Object.entries(dataOf(task)).map(([field, text]) => [field, startOf(text)])),
     }));
-    return { tasks, ...(page.cursor && { more: true, next_cursor: page.cursor }) };
+    return { tasks, ...(page.next && { more: true, next_cursor: page.next }) };
   },
 );
 

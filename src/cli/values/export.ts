@@ -4,6 +4,7 @@ import { dirname, isAbsolute, sep } from 'node:path';
 import type { Client } from '../../client/client.js';
 import { ReadEntry } from '../../client/entry.js';
 import { hasCode } from '../../client/errors.js';
+import { pagesOf } from '../../client/pages.js';
 import type { Repram } from '../../client/types.js';
 import { unwritable } from '../../omega/ports.js';
 import { syncDirectory } from '../../runtime/file-writes.js';
@@ -102,9 +103,8 @@ class Exporter {
 
   /** @param check sees each batch before any of it is written, and may throw */
   async *texts(check?: (batch: Batch, source: ExportSource) => void): AsyncGenerator<string> {
-    let after: string | undefined;
-    do {
-      const batch = await readBatch(this.#client, this.#prefix, after, this.#signal);
+    let isFirst = true;
+    for await (const batch of pagesOf((after) => readBatch(this.#client, this.#prefix, after, this.#signal))) {
       // We ask right away, because a node may have caught up by the end.
       const { url } = this.#client;
       const source = this.#sources.get(url) ?? (await this.describeNow());
@@ -112,11 +112,11 @@ class Exporter {
       this.#signal.throwIfAborted();
       this.count += batch.lines.length;
       check?.(batch, source);
-      if (after === undefined) yield headerLine(Date.now(), source.enclave);
+      if (isFirst) yield headerLine(Date.now(), source.enclave);
       yield* batch.bytes < MAX_JOINED_BYTES ? [batch.lines.join('')] : batch.lines;
       this.#hooks.onProgress(this.count);
-      after = batch.next;
-    } while (after !== undefined);
+      isFirst = false;
+    }
     yield endLine(this.count);
   }
 }

@@ -2,6 +2,7 @@ import type { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { readableBytes } from '../../client/entry.js';
 import { hasCode, secretNeeded } from '../../client/errors.js';
+import { pagesOf } from '../../client/pages.js';
 import type {
   Added,
   AddManyOptions,
@@ -158,12 +159,14 @@ export async function runTasks(io: CliIo, name: string, flags: TasksFlags): Prom
   const state = flags.state === 'set-aside' ? ('setAside' as const) : flags.state;
   const { limit = PAGE } = flags;
   const tasks: ListedTask[] = [];
-  let { cursor } = flags;
-  do {
-    const page = await queue.pageOfTasks({ state, cursor, size: Math.min(PAGE, limit - tasks.length) });
+  const load = (at: string | undefined) =>
+    queue.pageOfTasks({ state, cursor: at, size: Math.min(PAGE, limit - tasks.length) });
+  let cursor: string | undefined;
+  for await (const page of pagesOf(load, flags.cursor)) {
     tasks.push(...page.tasks);
-    cursor = page.cursor;
-  } while (cursor && tasks.length < limit);
+    cursor = page.next;
+    if (tasks.length >= limit) break;
+  }
   const json = flags.json && tasks.map((task) => ({ ...jsonOf(task), state: stateOf(task), ...progressOf(task) }));
   const header = [
     'ID',

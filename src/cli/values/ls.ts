@@ -1,6 +1,7 @@
 import { durationText } from '../../basics/duration.js';
 import { printable } from '../../basics/text.js';
 import type { Client } from '../../client/client.js';
+import { pagesOf } from '../../client/pages.js';
 import type { KeyInfo } from '../../client/types.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import type { ClientFlags } from '../client-options.js';
@@ -40,19 +41,21 @@ async function list(io: CliIo, prefix: string, flags: LsFlags): Promise<number> 
   const pageOf = long ? longPage : plainPage;
   const header = headerLines(io.stdout, flags);
   let count = 0;
-  let { cursor } = flags;
-  do {
-    const { items, next } = await pageOf(client, prefix, cursor, limit);
+  const textOf = (items: readonly Item[]): string => {
+    if (json) return (count === 0 ? JSON_START : ',') + items.map(jsonText).join(',');
+    const lines = [...header.splice(0), ...items.map((item) => lineOf(io.stdout, item))];
+    return `${lines.join('\n')}\n`;
+  };
+  let cursor: string | undefined;
+  for await (const { items, next } of pagesOf((after) => pageOf(client, prefix, after, limit), flags.cursor)) {
     cursor = next;
-    if (items.length === 0) continue;
-    if (json) await io.stdout.write((count === 0 ? JSON_START : ',') + items.map(jsonText).join(','));
-    else {
-      const lines = [...header.splice(0), ...items.map((item) => lineOf(io.stdout, item))];
-      await io.stdout.write(`${lines.join('\n')}\n`);
+    if (items.length > 0) {
+      await io.stdout.write(textOf(items));
+      count += items.length;
+      if (io.stdout.isClosed) return EXIT.ok;
     }
-    count += items.length;
-    if (io.stdout.isClosed) return EXIT.ok;
-  } while (all && cursor !== undefined);
+    if (!all) break;
+  }
   if (json) await io.stdout.write(jsonEnd(count, cursor));
   else if (cursor !== undefined) {
     const escaped = printable(cursor).replaceAll("'", "'\\''");
@@ -63,7 +66,7 @@ async function list(io: CliIo, prefix: string, flags: LsFlags): Promise<number> 
 
 async function plainPage(client: Client, prefix: string, after: string | undefined, limit: number): Promise<Page> {
   const page = await client.keyPage(prefix, after, limit);
-  return { items: page.keys as readonly string[], next: page.next_cursor || undefined };
+  return { items: page.keys as readonly string[], next: page.next || undefined };
 }
 
 async function longPage(client: Client, prefix: string, after: string | undefined, limit: number): Promise<Page> {

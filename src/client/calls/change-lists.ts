@@ -1,7 +1,13 @@
 import { orElse } from '../../basics/error.js';
 import { CHANGE_PATH } from '../../contract/http-api.js';
 import { sizeOf } from '../arguments.js';
-import { type EarlierAttempt, isLocal, kindOf, type ListCall, type NodeRequest } from '../connection/node-request.js';
+import {
+  type ConditionalRequest,
+  type EarlierAttempt,
+  isLocal,
+  type ListCall,
+  type PutRequest,
+} from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import type { ValueMetadata } from '../connection/stream.js';
@@ -28,14 +34,16 @@ interface Result extends ValueMetadata {
   readonly weak?: string;
 }
 
+type Change = PutRequest | ConditionalRequest;
+
 interface Waiting {
-  readonly request: NodeRequest;
+  readonly request: Change;
   readonly json: string;
   readonly settle: (answer: ClientAnswer | Promise<ClientAnswer>) => void;
 }
 
 /** Continues the call at a position in a list. */
-type Continuation = (request: NodeRequest, at: number) => ClientAnswer | Promise<ClientAnswer>;
+type Continuation = (request: Change, at: number) => ClientAnswer | Promise<ClientAnswer>;
 
 /**
  * Sends the changes of one tick in lists. A key that its list doesn't settle goes on alone, so it gets its own retries
@@ -51,7 +59,7 @@ export class ChangeLists {
   }
 
   /** @param request a put, create or delete that isn't forced, and whose key has no other change in progress */
-  ask(request: NodeRequest): Promise<ClientAnswer> {
+  ask(request: Change): Promise<ClientAnswer> {
     const json = canShareWork() ? jsonOf(request) : undefined;
     if (json === undefined) return this.#nodes.ask(request);
     const { signal } = request;
@@ -80,19 +88,17 @@ export class ChangeLists {
     const age = nodes.deadlines.stopwatch();
     const endMs = performance.now() + nodes.timeoutMs;
     const list: ListCall = { hasPuts: calls.some(({ request }) => isPut(request)) };
-    // This keeps the list on the given URLs.
-    const isCurrent = calls.some(({ request }) => isLocal(request)) ? false : undefined;
     const body = `{"changes":[${calls.map(({ json }) => json).join()}]}`;
     const alone: Continuation = (request) =>
       nodes.ask({ ...request, requestId, timeoutMs: Math.max(1, endMs - performance.now()) });
-    const inDoubt = (request: NodeRequest, cause: Error, waitOut?: EarlierAttempt['waitOut']) => {
+    const inDoubt = (request: Change, cause: Error, waitOut?: EarlierAttempt['waitOut']) => {
       this.#rememberPut(request, list);
       return nodes.ask({ ...request, requestId, earlier: { cause, age, waitOut, deadline: list.deadline } });
     };
     let answer: ClientAnswer;
     try {
-      const sent = { body, list, requestId, signal, isCurrent, isOnce: true };
-      answer = await nodes.ask({ method: 'POST', path: CHANGE_PATH, ...sent });
+      const sent = { body, list, requestId, signal, isLocal: calls.some(({ request }) => isLocal(request)) };
+      answer = await nodes.ask({ type: 'list', method: 'POST', path: CHANGE_PATH, ...sent });
     } catch (error) {
       if (error instanceof OutcomeUnknown) return (request) => inDoubt(request, error.cause as Error);
       // Upstream nodes and some proxies refuse the path.
@@ -121,30 +127,30 @@ export class ChangeLists {
   }
 
   /** Later deletes must outrank a put that may be stored without a quorum. */
-  #rememberPut(request: NodeRequest, { deadline }: ListCall, grantedTtl?: number): void {
+  #rememberPut(request: Change, { deadline }: ListCall, grantedTtl?: number): void {
     const { value } = request;
-    if (value !== undefined && deadline !== undefined && isPut(request))
+    if (deadline !== undefined && isPut(request))
       this.#nodes.unconfirmed.add(value.key, grantedTtl ?? assumedTtl(value.ttl), deadline.endMs);
   }
 
   /** Whether a single put would look for another node after this 202. */
-  #mayDoBetter(request: NodeRequest, { isCutOff, isWeak }: ClientAnswer): boolean {
+  #mayDoBetter(request: Change, { isCutOff, isWeak }: ClientAnswer): boolean {
     const { canFailOver, spares } = this.#nodes;
     return (isCutOff || !isWeak) && (canFailOver || (spares.length > 0 && !isLocal(request)));
   }
 
-  #tellMirrors(request: NodeRequest, answer: ClientAnswer | undefined): void {
+  #tellMirrors(request: Change, answer: ClientAnswer | undefined): void {
     for (const observe of this.#nodes.observers) observe(request, answer);
   }
 }
 
-function isPut(request: NodeRequest): boolean {
-  return kindOf(request) === 'put';
+function isPut(request: Change): boolean {
+  return request.type === 'put';
 }
 
 /** Returns `undefined` if the change must go alone. */
-function jsonOf({ value: call, body }: NodeRequest): string | undefined {
-  if (call === undefined || call.unconfirmedSeconds !== undefined) return undefined;
+function jsonOf({ value: call, body }: Change): string | undefined {
+  if (call.unconfirmedSeconds !== undefined) return undefined;
   const { key, condition, ttl, isData, isLongHeld, isCache } = call;
   const hold = isData ? false : isLongHeld || undefined;
   if (body === undefined) return JSON.stringify({ delete: key, if_match: condition || undefined, hold });

@@ -1,7 +1,7 @@
 import { UNCONFIRMED_PARAMETER } from '../../contract/http-api.js';
 import { IF_ABSENT } from '../../contract/session-format.js';
 import { dataPath, flag, type RequestBody } from '../arguments.js';
-import { type NodeRequest, withQuery } from '../connection/node-request.js';
+import { type ConditionalRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
@@ -13,7 +13,8 @@ import { withTimeLeft } from './time-left.js';
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
-export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | 'isOptional' | 'settleMs' | 'lastTry'> {
+export interface ChangeCall
+  extends Pick<ConditionalRequest, 'signal' | 'isRenewal' | 'isOptional' | 'settleMs' | 'lastTry'> {
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
@@ -87,10 +88,11 @@ export class Changes {
   }
 }
 
-function requestOf(call: ChangeCall): NodeRequest {
+function requestOf(call: ChangeCall): ConditionalRequest {
   const { key, condition, ttl, body, signal, isRenewal, settleMs } = call;
   const { isInLine, isData, isLongHeld, isLock, isForced, unconfirmedSeconds } = call;
   return {
+    type: 'conditional',
     method: body === undefined ? 'DELETE' : 'PUT',
     path: withQuery(dataPath(key), queryOf(call)),
     headers: headersOf(condition),

@@ -4,6 +4,7 @@ import type { ValueMetadata } from '../connection/stream.js';
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
+import { type Page, pagesOf } from '../pages.js';
 import { STALE_ANSWER_MS, stopwatch } from '../time.js';
 import type { KeyInfo, Listing } from '../types.js';
 
@@ -30,21 +31,19 @@ export async function* listKeys(
   query: ListQuery,
   withDetails: boolean,
 ): AsyncGenerator<string | ValueMetadata, void, undefined> {
-  let cursor = query.after;
-  do {
-    const page = await keyPage(nodes, { ...query, after: cursor }, KEYS_A_PAGE, withDetails);
+  const load = (after: string | undefined) => keyPage(nodes, { ...query, after }, KEYS_A_PAGE, withDetails);
+  for await (const page of pagesOf(load, query.after)) {
     const age = stopwatch();
-    cursor = page.next_cursor;
     for (const [index, item] of page.keys.entries()) {
       const ageMs = index > 0 && typeof item !== 'string' ? age() : 0;
       const current = ageMs < STALE_ANSWER_MS ? item : aged(item as ValueMetadata, ageMs);
       if (current === undefined) {
-        cursor = (page.keys[index - 1] as ValueMetadata).key;
+        page.next = (page.keys[index - 1] as ValueMetadata).key;
         break;
       }
       yield current;
     }
-  } while (cursor);
+  }
 }
 
 /** Takes `ageMs` off the time that a value has left. Returns `undefined` if the value may have expired. */
@@ -53,10 +52,13 @@ export function aged(item: ValueMetadata, ageMs: number): ValueMetadata | undefi
   return seconds > 0 ? { ...item, remaining_ttl: seconds } : undefined;
 }
 
+/** The JSON of `/v1/keys`. */
 export interface KeyListPage {
   readonly keys: readonly (string | ValueMetadata)[];
   readonly next_cursor?: string;
 }
+
+export type KeyPage = Page & Pick<KeyListPage, 'keys'>;
 
 /** A cursor is just a key, so any node can continue a listing. */
 export async function keyPage(
@@ -64,17 +66,17 @@ export async function keyPage(
   { prefix, after, signal, urls, withValues, isCurrent, isOptional }: ListQuery,
   limit: number,
   withDetails = false,
-): Promise<KeyListPage> {
+): Promise<KeyPage> {
   const query = new URLSearchParams({ prefix, limit: String(limit), ...(withDetails && { details: 'true' }) });
   if (withValues) query.set('values', 'true');
   if (after) query.set('cursor', after);
-  const request = { method: 'GET', path: `/v1/keys?${query}`, signal, isCurrent, isOptional } as const;
+  const request = { type: 'plain', method: 'GET', path: `/v1/keys?${query}`, signal, isCurrent, isOptional } as const;
   const page = jsonIn<KeyListPage>(await nodes.ask(request, urls), 'keys');
   if (after && page.next_cursor === after) throw new Refused('the node returned the same page of keys twice', 200);
   // The Go implementation sends null for an empty list.
   const keys = page.keys ?? [];
   if (!Array.isArray(keys)) throw new Refused('the server is not a REPRAM node: it did not return a list of keys', 200);
-  return { ...page, keys };
+  return { keys, next: page.next_cursor };
 }
 
 export function infoOf({
@@ -100,7 +102,10 @@ export async function askInfo(
   // `fetch` can't ask an upstream node for the keys `.` and `..`, but other clients can write them, so list them
   // without metadata.
   if (!isSendable(item)) return { key: item, size: 0, ttl: 0, expiresIn: 0, version: '' };
-  return headInfo(item, await nodes.ask({ method: 'HEAD', path: dataPath(item), signal: query.signal }, query.urls));
+  return headInfo(
+    item,
+    await nodes.ask({ type: 'plain', method: 'HEAD', path: dataPath(item), signal: query.signal }, query.urls),
+  );
 }
 
 /** Extracts the metadata from a HEAD response. Returns `undefined` if the key doesn't exist. */

@@ -1,5 +1,5 @@
 import { OPERATIONS } from '../../contract/session-format.js';
-import type { NodeRequest } from '../connection/node-request.js';
+import type { JobRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { jsonIn } from '../json-answers.js';
 import { queryOf, randomId } from '../query.js';
@@ -38,13 +38,14 @@ export class Place {
   }
 
   /** @param leastMs the minimum wait. Pass 0 to leave the line */
-  #request(leastMs: number): NodeRequest {
+  #request(leastMs: number): JobRequest {
     const query = (url: string, waitMs: number): string => {
       this.#url = url;
       const waited = duration(performance.now() - this.#sinceMs);
       return queryOf({ wait: duration(Math.max(leastMs, waitMs)), waited, request_id: this.#id });
     };
     return {
+      type: 'job',
       method: 'POST',
       path: `/v1/turn?key=${encodeURIComponent(this.#key)}`,
       job: { operation: OPERATIONS.TURN, subject: this.#key, query },

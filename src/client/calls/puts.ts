@@ -57,8 +57,11 @@ export class Puts {
     const quorum = answer.status === 201;
     if (!quorum && put.quorum) throw unconfirmed(key);
     const { ttl = asked ?? 0, version } = isUpstream(answer)
-      ? (await this.#nodes.ask({ method: 'HEAD', path: dataPath(key), signal, timeoutMs }).catch(failAfterStoring))
-          .facts
+      ? (
+          await this.#nodes
+            .ask({ type: 'plain', method: 'HEAD', path: dataPath(key), signal, timeoutMs })
+            .catch(failAfterStoring)
+        ).facts
       : answer.facts;
     checkExact(key, askedTtl('ttl', asked, put.exactTtl ?? !isUpstream(answer)), ttl);
     const written = { key, ttl, quorum, version };
@@ -72,7 +75,14 @@ export class Puts {
    */
   async #repeat(put: PlainPut, body: RequestBody, endMs: number): Promise<ClientAnswer> {
     const { key, signal } = put;
-    const read = { method: 'HEAD', path: dataPath(key), value: { key }, isCurrent: true, signal } as const;
+    const read = {
+      type: 'read',
+      method: 'HEAD',
+      path: dataPath(key),
+      value: { key },
+      isCurrent: true,
+      signal,
+    } as const;
     const leftMs = (): number => endMs - performance.now();
     try {
       for (let pauseMs = AGAIN_MS; pauseMs < leftMs(); pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
@@ -91,13 +101,13 @@ export class Puts {
     return askedTtl('ttl', ttl, exactTtl !== false && !isForUpstream);
   }
 
-  async #send(put: PlainPut, body: RequestBody, sender: Pick<Nodes, 'ask'> = this.#nodes): Promise<Sent> {
+  async #send(put: PlainPut, body: RequestBody, sender: Nodes | ChangeLists = this.#nodes): Promise<Sent> {
     const { key, isCache, isForced, signal, timeoutMs } = put;
     const ttl = this.#ttlFor(put, this.#isUpstream);
     const query = [ttl !== undefined && `ttl=${ttl}`, isCache && 'cache=true', isForced && 'force=true'];
     const path = withQuery(dataPath(key), query.filter(Boolean).join('&'));
     const value = { key, ttl, isCache, isForced, isLocal: put.quorum === false };
-    const answer = await sender.ask({ method: 'PUT', path, value, body, signal, timeoutMs });
+    const answer = await sender.ask({ type: 'put', method: 'PUT', path, value, body, signal, timeoutMs });
     this.#isUpstream = isUpstream(answer);
     return { answer, hasRightTtl: ttl === this.#ttlFor(put, this.#isUpstream) };
   }

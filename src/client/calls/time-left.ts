@@ -20,7 +20,14 @@ export async function withTimeLeft<T extends Expiring>(
   const result = await write();
   const tookMs = Date.now() - wallMs;
   if (result === undefined || tookMs - (performance.now() - startMs) < STALE_ANSWER_MS) return result;
-  const request = { method: 'HEAD', path: dataPath(key), value: { key }, signal, timeoutMs: STALE_ANSWER_MS } as const;
+  const request = {
+    type: 'read',
+    method: 'HEAD',
+    path: dataPath(key),
+    value: { key },
+    signal,
+    timeoutMs: STALE_ANSWER_MS,
+  } as const;
   const info = await nodes.ask(request).then(
     (answer) => headInfo(key, answer),
     () => undefined,

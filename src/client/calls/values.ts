@@ -62,7 +62,7 @@ export class Values {
     const isQuorum = quorum === true;
     const isCurrent = isAnyCopy ? undefined : quorum === undefined;
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
-    return this.#nodes.ask({ method, path, value: { key, isQuorum }, isCurrent, signal, timeoutMs });
+    return this.#nodes.ask({ type: 'read', method, path, value: { key, isQuorum }, isCurrent, signal, timeoutMs });
   }
 
   /** Returns `undefined` if the key has no value by now. */
@@ -77,7 +77,7 @@ export class Values {
   /** A single read doesn't show the mark of a lock, so the mark comes from the item, or from a newer item. */
   async #readAlone(key: string, item: Item, limits: Limits): Promise<ClientAnswer> {
     const { signal, urls, isCurrent } = limits;
-    const request = { method: 'GET', path: dataPath(key), value: { key }, isCurrent, signal } as const;
+    const request = { type: 'read', method: 'GET', path: dataPath(key), value: { key }, isCurrent, signal } as const;
     const answer = await this.#nodes.ask(request, urls);
     if (typeof item !== 'object' || answer.status === 404) return answer;
     const [latest] = item.etag === answer.facts.version ? [item] : await this.#ask([key], limits);
@@ -119,7 +119,10 @@ export class Values {
     const body = JSON.stringify({ keys });
     if (sizeOf(body, MAX_REQUEST_BYTES) > MAX_REQUEST_BYTES) return this.#ask(keys.slice(0, keys.length / 2), limits);
     try {
-      const answer = await this.#nodes.ask({ method: 'POST', path: '/v1/read', body, isCurrent, signal }, urls);
+      const answer = await this.#nodes.ask(
+        { type: 'plain', method: 'POST', path: '/v1/read', body, isCurrent, signal },
+        urls,
+      );
       const page = jsonIn<{ readonly keys: readonly ValueMetadata[] }>(answer, 'keys');
       const found = new Map(page.keys.map((item) => [item.key, item]));
       const items = keys.map((key) => found.get(key));

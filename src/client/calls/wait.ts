@@ -1,5 +1,5 @@
 import { dataPath } from '../arguments.js';
-import { type NodeRequest, waitMsOf } from '../connection/node-request.js';
+import { type ReadRequest, waitMsOf } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { whileMajority } from '../overrun.js';
@@ -18,8 +18,8 @@ interface ValueWait {
   readonly signal: AbortSignal | undefined;
 }
 
-export function probeOf(key: string): NodeRequest {
-  return { method: 'HEAD', path: dataPath(key), value: { key }, isCurrent: true };
+export function probeOf(key: string): ReadRequest {
+  return { type: 'read', method: 'HEAD', path: dataPath(key), value: { key }, isCurrent: true };
 }
 
 /** Waits until the key has a version other than `after`. Returns `undefined` on timeout. */
@@ -61,9 +61,9 @@ export async function pollValue(
   }
 }
 
-function readOf({ key, after, ...terms }: ValueWait): NodeRequest {
+function readOf({ key, after, ...terms }: ValueWait): ReadRequest {
   // Upstream nodes have no ETags, and their CORS policy doesn't allow this header.
   const known = after?.endsWith('"') ? after : undefined;
   const headers = known === undefined ? {} : { 'if-none-match': known };
-  return { method: 'GET', path: dataPath(key), headers, value: { key, known }, ...terms };
+  return { type: 'read', method: 'GET', path: dataPath(key), headers, value: { key, known }, ...terms };
 }

@@ -302,7 +302,13 @@ class Watch {
     // `fetch` can't ask an upstream node for the keys `.` and `..`, so the listing has to do.
     if (!isSendable(key)) return true;
     const path = `${dataPath(key)}?consistency=quorum`;
-    const request = { method: 'HEAD', path, value: { key, isQuorum: true }, timeoutMs: CONFIRM_MS } as const;
+    const request = {
+      type: 'read',
+      method: 'HEAD',
+      path,
+      value: { key, isQuorum: true },
+      timeoutMs: CONFIRM_MS,
+    } as const;
     return (await this.#nodes.ask({ ...request, signal: this.#signal }, [url])).status === 404;
   }
 

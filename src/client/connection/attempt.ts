@@ -1,6 +1,6 @@
 import type { Stopwatch } from '../time.js';
 import type { Deadline, Deadlines } from './deadlines.js';
-import { isChange, type NodeRequest } from './node-request.js';
+import { hasGeneratedId, isChange, type NodeRequest } from './node-request.js';
 import { REPEAT_ADD_MS } from './retry-policy.js';
 
 /** One try of a call on one node. It sends at most one request. */
@@ -39,10 +39,10 @@ export class Attempt {
   stamp(deadlines: Deadlines): string | undefined {
     const { call } = this;
     if (!isChange(call)) return undefined;
-    if (call.hasGeneratedId) this.addAge ??= deadlines.stopwatch();
+    if (hasGeneratedId(call)) this.addAge ??= deadlines.stopwatch();
     const limitMs = this.addAge ? Math.min(this.leftMs, REPEAT_ADD_MS - this.addAge()) : this.leftMs;
     this.deadline = deadlines.next(call.body?.length ?? 0, limitMs, this.requestId !== undefined);
-    if (call.list) call.list.deadline = this.deadline;
+    if (call.type === 'list') call.list.deadline = this.deadline;
     return this.deadline.text;
   }
 }

@@ -23,7 +23,15 @@ import type { Stopwatch } from '../time.js';
 import type { Attempt } from './attempt.js';
 import type { Deadline } from './deadlines.js';
 import { type Failure, outcomeUnknown, outweighsDoubt } from './faults.js';
-import { kindOf, type NodeRequest } from './node-request.js';
+import {
+  earlierAttemptOf,
+  hasGeneratedId,
+  isGuarded,
+  isList,
+  kindOf,
+  lastTryOf,
+  type NodeRequest,
+} from './node-request.js';
 import { canBeInDoubt, firstStep, type Kind, nextStep, type Step } from './retry-policy.js';
 import { type Route, requeued, startingWith, type Turn, widened } from './route.js';
 
@@ -145,10 +153,10 @@ export function startCall(terms: CallTerms, request: NodeRequest, route: Route, 
 }
 
 function earlierOutcome(kind: Kind, request: NodeRequest): Outcome {
-  const { earlier, hasGeneratedId } = request;
+  const earlier = earlierAttemptOf(request);
   if (earlier === undefined) return { kind: 'none' };
   if (kind === 'put') return { kind: 'unconfirmed' };
-  return unknownAfter(request, earlier.cause, earlier.deadline, hasGeneratedId ? earlier.age : undefined);
+  return unknownAfter(request, earlier.cause, earlier.deadline, hasGeneratedId(request) ? earlier.age : undefined);
 }
 
 export function nextCall<State extends Running>(state: State, event: EventIn[State['phase']], nowMs: number): CallStep;
@@ -192,8 +200,9 @@ function ended(call: Progress, end: CallState = { phase: 'exhausted', call }): C
 
 function due({ phase, call, turn, others }: Running, node: Due, nowMs: number): CallState {
   // The wait can overrun the timeout if this process is busy.
-  if (call.setback !== 'none' && (nowMs >= call.endMs || call.request.lastTry?.aborted)) return ended(call);
-  const mayCheck = phase === 'waiting' && !node.isInProcess && !call.request.isRenewal;
+  if (call.setback !== 'none' && (nowMs >= call.endMs || lastTryOf(call.request)?.aborted)) return ended(call);
+  const isRenewal = call.request.type === 'conditional' && call.request.isRenewal;
+  const mayCheck = phase === 'waiting' && !node.isInProcess && !isRenewal;
   const step = mayCheck && node.isRisky ? 'check' : firstStepOf(call, turn, node, mayCheck, nowMs);
   if (step === 'skip') return nextTurn(call, others);
   if (step === 'check' || (phase === 'waiting' && !node.isAccepted()))
@@ -261,10 +270,11 @@ function afterDoubt(call: Progress, deadline: Deadline, { failure, attempt }: Fa
   const { kind, request, terms } = call;
   if (kind === 'put') return { ...call, outcome: { kind: 'unconfirmed' } };
   if (call.outcome.kind === 'unknown') return call;
-  const settleMs = kind === 'queue' ? terms.timeoutMs : request.settleMs;
+  const conditional = request.type === 'conditional' ? request : undefined;
+  const settleMs = kind === 'queue' ? terms.timeoutMs : conditional?.settleMs;
   return {
     ...call,
-    request: request.repeat?.() ?? request,
+    request: conditional?.repeat?.() ?? request,
     endMs: settleMs === undefined ? call.endMs : Math.max(nowMs, deadline.endMs) + settleMs,
     outcome: unknownAfter(request, failure.error, deadline, attempt.addAge),
   };
@@ -277,7 +287,7 @@ function unknownAfter(request: NodeRequest, cause: Error, deadline?: Deadline, a
 function effectsOfDoubt({ kind, request }: Progress, deadline: Deadline, next: Step): CallEffect[] {
   const effects: CallEffect[] = kind === 'put' ? [{ kind: 'remember-write', deadline }] : [];
   if (next.step !== 'again') effects.push({ kind: 'avoid' });
-  if (!request.isGuarded) effects.push({ kind: 'wait-out', deadline });
+  if (!isGuarded(request)) effects.push({ kind: 'wait-out', deadline });
   return effects;
 }
 
@@ -289,7 +299,7 @@ function recovered(
   const { fault, error } = failure;
   if (fault === 'refused') return ended(call, { phase: 'failed', call, error });
   if (next.step === 'fail') return ended(call, { phase: 'exhausted', call, silent: others.turns, cause: error.cause });
-  if (call.request.isOnce && call.outcome.kind === 'unknown') return ended(call);
+  if (isList(call.request) && call.outcome.kind === 'unknown') return ended(call);
   const atMs = nowMs + (next.step === 'later' ? next.pauseMs : event.readyMs);
   const step: Step = next.step === 'later' && !call.terms.comesBack ? { step: 'next' } : next;
   const route = requeued(others, { ...turn, atMs }, step, event.order);

@@ -9,7 +9,15 @@ import type { Deadline, Deadlines } from './deadlines.js';
 import { type Failure, finalError, isOutage, moreTelling, refusedFailure, unansweredFailure } from './faults.js';
 import type { Link } from './link.js';
 import type { MemberChecks } from './member-checks.js';
-import { type NodeRequest, waitMsOf } from './node-request.js';
+import {
+  earlierAttemptOf,
+  isGuarded,
+  isList,
+  lastTryOf,
+  type NodeRequest,
+  subjectOf,
+  waitMsOf,
+} from './node-request.js';
 import type { OwnCluster } from './own-cluster.js';
 import type { RequestId, RequestIds } from './request-ids.js';
 import { routeOf, sorted } from './route.js';
@@ -54,28 +62,31 @@ export class Call {
 
   run(request: NodeRequest, terms: CallTerms): Promise<In<'answered'>> {
     const endMs = this.#nowMs + (request.timeoutMs ?? terms.timeoutMs);
-    if (!this.#nodes.cluster.isChosen || request.earlier !== undefined) return this.#runLater(request, terms, endMs);
+    if (!this.#nodes.cluster.isChosen || earlierAttemptOf(request) !== undefined)
+      return this.#runLater(request, terms, endMs);
     return this.#loop({ state: startCall(terms, request, routeOf(terms.urls), endMs) });
   }
 
   /** First chooses the client's cluster, and waits out an attempt that was part of another request. */
   async #runLater(request: NodeRequest, terms: CallTerms, endMs: number): Promise<In<'answered'>> {
     const nodes = this.#nodes;
-    const { signal, earlier, isGuarded } = request;
+    const { signal } = request;
+    const earlier = earlierAttemptOf(request);
     let route = routeOf(terms.urls);
     if (!nodes.cluster.isChosen) {
-      await nodes.cluster.choose(endMs - performance.now(), signal ?? request.lastTry);
+      await nodes.cluster.choose(endMs - performance.now(), signal ?? lastTryOf(request));
       const first = nodes.linkTo(nodes.urls[0] as string);
       if (first.liveness.isCutOff) await nodes.moveToMajority(first.url, signal);
       route = sorted(route, nodes.urls);
     }
-    if (earlier !== undefined && !isGuarded) await earlier.waitOut?.(signal);
+    if (earlier !== undefined && !isGuarded(request)) await earlier.waitOut?.(signal);
     const nowMs = this.#tick();
     return this.#loop({ state: startCall(terms, request, route, earlier ? nowMs + terms.timeoutMs : endMs) });
   }
 
   async #loop(step: CallStep): Promise<In<'answered'>> {
-    const { signal, value } = step.state.call.request;
+    const { request } = step.state.call;
+    const { signal } = request;
     try {
       for (;;) {
         const { state } = step;
@@ -101,7 +112,7 @@ export class Call {
     } catch (error) {
       const { kind, outcome } = step.state.call;
       const mayBeStored = outcome.kind === 'unconfirmed' || (kind === 'put' && this.#hasOverrun);
-      throw mayBeStored && !signal?.aborted ? unconfirmedAfter(value?.key ?? '', error) : error;
+      throw mayBeStored && !signal?.aborted ? unconfirmedAfter(subjectOf(request), error) : error;
     } finally {
       if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
     }
@@ -124,12 +135,12 @@ export class Call {
     };
   }
 
-  #isRisky({ kind, request: { job, signal } }: Progress, { report, liveness, canFailOver }: Link): boolean {
+  #isRisky({ kind, request }: Progress, { report, liveness, canFailOver }: Link): boolean {
     // On a node that is too old, the take would cost a task an attempt.
-    if (job?.operation === OPERATIONS.TAKE) return liveness.responses === 0;
+    if (request.type === 'job' && request.job.operation === OPERATIONS.TAKE) return liveness.responses === 0;
     const lacksTime = this.#nodes.deadlines.isGuessing && !report.isKnown && canFailOver;
     // Waiting out a deadline from a fast wall clock can take 10 s, and a caller with a signal may not have that long.
-    return lacksTime && kind === 'put' && signal !== undefined;
+    return lacksTime && kind === 'put' && request.signal !== undefined;
   }
 
   /**
@@ -200,7 +211,7 @@ export class Call {
 
   /** Returns an error if the node is unhealthy or belongs to another cluster, or if it is cut off and another isn't. */
   async #check({ call, turn: { url }, needsHealth }: In<'checking'>, attempt: Attempt): Promise<Error | undefined> {
-    const { lastTry } = call.request;
+    const lastTry = lastTryOf(call.request);
     // Until a change is sent, there is no attempt in flight to wait for.
     if (lastTry !== undefined && call.outcome.kind === 'none') attempt.call = { ...call.request, signal: lastTry };
     const nodes = this.#nodes;
@@ -221,10 +232,11 @@ export class Call {
     return link.send(attempt);
   }
 
-  #idText({ request: { value, job, requestId }, outcome, endMs }: Progress): string {
+  #idText({ request, outcome, endMs }: Progress): string {
+    const requestId = 'requestId' in request ? request.requestId : undefined;
     const sinceMs = outcome.kind === 'unknown' ? outcome.deadline?.fromMs : undefined;
     if (requestId !== undefined) return sinceMs === undefined ? requestId : `${requestId}.0.0.${sinceMs}`;
-    this.#id ??= this.#nodes.ids.open(value?.key ?? job?.subject ?? '', endMs);
+    this.#id ??= this.#nodes.ids.open(subjectOf(request), endMs);
     return this.#nodes.ids.textOf(this.#id, sinceMs);
   }
 
@@ -239,7 +251,7 @@ export class Call {
       if (link.isInProcess) deadlines.metInProcess(tookMs);
       else deadlines.met(tookMs);
     }
-    return call.request.isOnce ? { ...answer, waitOut: (signal) => deadlines.waitOut(deadline, signal) } : answer;
+    return isList(call.request) ? { ...answer, waitOut: (signal) => deadlines.waitOut(deadline, signal) } : answer;
   }
 
   async #recover(state: In<'recovering'>, { effects = [] }: CallStep): Promise<CallStep> {
@@ -275,9 +287,10 @@ export class Call {
   }
 
   /** @param unanswered the deadline of an attempt that a node may still store */
-  #rememberWrite({ kind, request: { value } }: Progress, unanswered: Deadline | undefined, grantedTtl?: number): void {
-    if (kind === 'put' && value !== undefined)
-      this.#nodes.unconfirmed.add(value.key, grantedTtl ?? assumedTtl(value.ttl), unanswered?.endMs);
+  #rememberWrite({ request }: Progress, unanswered: Deadline | undefined, grantedTtl?: number): void {
+    if (request.type !== 'put') return;
+    const { key, ttl } = request.value;
+    this.#nodes.unconfirmed.add(key, grantedTtl ?? assumedTtl(ttl), unanswered?.endMs);
   }
 
   #summary({ call: { request, terms }, silent = [], cause }: In<'exhausted'>): Error {
@@ -292,5 +305,5 @@ export class Call {
 
 /** Returns 0 if a pause doesn't matter. A task's outcome stays true, and leases keep their own time. */
 function pausesOf({ kind, request, rereads }: Progress, { liveness }: Link): number {
-  return kind === 'read' && request.job === undefined && rereads < MAX_REREADS ? liveness.countPauses() : 0;
+  return kind === 'read' && request.type !== 'job' && rereads < MAX_REREADS ? liveness.countPauses() : 0;
 }

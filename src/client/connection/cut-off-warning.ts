@@ -1,5 +1,5 @@
 import { HEALTH_PATH } from '../../contract/http-api.js';
-import { kindOf, type NodeRequest } from './node-request.js';
+import { isQuorumRead, type NodeRequest } from './node-request.js';
 
 /** The least time between two warnings. */
 const REST_MS = 60_000;
@@ -22,6 +22,6 @@ export class CutOffWarning {
 }
 
 function readsOneCopy(request: NodeRequest): boolean {
-  const { job, value, path } = request;
-  return kindOf(request) === 'read' && job === undefined && !value?.isQuorum && path !== HEALTH_PATH;
+  if (request.type === 'plain') return request.path !== HEALTH_PATH;
+  return request.type === 'read' && !isQuorumRead(request);
 }

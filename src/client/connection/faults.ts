@@ -17,7 +17,7 @@ import {
 } from '../errors.js';
 import { TimeUp } from '../time.js';
 import { Unresponsive } from './liveness.js';
-import { isOnQueue, type NodeRequest } from './node-request.js';
+import { isOnQueue, type NodeRequest, subjectOf } from './node-request.js';
 import type { Fault } from './retry-policy.js';
 
 /** The node declined a call in a session, and expects it over HTTP. */
@@ -84,10 +84,11 @@ export function outcomeUnknown(call: NodeRequest, cause: Error): OutcomeUnknown 
 }
 
 function doubtAbout(call: NodeRequest): string {
-  const { method, path, value, job } = call;
-  if (job === undefined) return `'${value?.key}' may or may not have been ${method === 'PUT' ? 'written' : 'deleted'}`;
-  if (!isOnQueue(call)) return `'${job.subject}' may or may not have been incremented`;
-  return `'${path.split('/').at(-1)}' on the queue '${job.subject}' may or may not have been applied`;
+  const { type, method, path } = call;
+  const subject = subjectOf(call);
+  if (type !== 'job') return `'${subject}' may or may not have been ${method === 'PUT' ? 'written' : 'deleted'}`;
+  if (!isOnQueue(call)) return `'${subject}' may or may not have been incremented`;
+  return `'${path.split('/').at(-1)}' on the queue '${subject}' may or may not have been applied`;
 }
 
 /** Picks the more useful of one node's errors. A `Busy` response explains more than a later timeout. */

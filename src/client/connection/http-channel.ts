@@ -28,9 +28,11 @@ import { DROPPED_MS, LEAVE_MS, type Liveness, type Reach, STALE_MS } from './liv
 import type { MemberNews } from './member-list.js';
 import {
   featureOf,
+  isAboutValue,
   isChange,
   isExpected,
   isOnQueue,
+  isQuorumRead,
   type NodeRequest,
   pathOf,
   risksDoubt,
@@ -175,7 +177,7 @@ export class HttpChannel {
     if (deadline === undefined)
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
     // Upstream nodes would make a browser reject the header.
-    if (call.job === undefined && hasCors() && !this.#isTimed)
+    if (call.type !== 'job' && hasCors() && !this.#isTimed)
       return { path: withQuery(path, `deadline=${deadline}`), headers };
 
     return { path, headers: { ...headers, [DEADLINE_HEADER]: deadline } };
@@ -334,12 +336,12 @@ function enclaveIn({ headers, body }: HttpReply, isHealth: boolean): string | un
 }
 
 function needsQuorum(call: NodeRequest): boolean {
-  return isChange(call) || call.value?.isQuorum === true;
+  return isChange(call) || isQuorumRead(call);
 }
 
 function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {
   const { status, body } = response;
-  const feature = status === 404 && call.value === undefined && isFromNode(response) && featureOf(call);
+  const feature = status === 404 && !isAboutValue(call) && isFromNode(response) && featureOf(call);
   if (feature) return unknownCall(url, feature);
   const facts = factsIn(response.headers);
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.

@@ -89,7 +89,11 @@ export class Link {
       if (outcome !== undefined) return outcome;
     }
     this.#sessions.checkFresh();
-    const attempt = new Attempt({ method: 'GET', path: HEALTH_PATH, signal }, startMs + ms - performance.now(), stays);
+    const attempt = new Attempt(
+      { type: 'plain', method: 'GET', path: HEALTH_PATH, signal },
+      startMs + ms - performance.now(),
+      stays,
+    );
     const check = this.send(Object.assign(attempt, { mayDrop }));
     if (canShareWork()) this.#share(check, signal);
     return check;

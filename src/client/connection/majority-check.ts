@@ -83,6 +83,6 @@ export class MajorityCheck {
   }
 
   async #isMarked(urls: readonly string[], signal: AbortSignal): Promise<boolean> {
-    return (await this.#nodes.ask({ method: 'GET', path: HEALTH_PATH, signal }, urls)).isCutOff === true;
+    return (await this.#nodes.ask({ type: 'plain', method: 'GET', path: HEALTH_PATH, signal }, urls)).isCutOff === true;
   }
 }

@@ -16,7 +16,7 @@ import { bestToPass, firstToPass, MajoritySearch } from './majority.js';
 import { MajorityCheck } from './majority-check.js';
 import { MemberChecks } from './member-checks.js';
 import { type Discovery, Members } from './members.js';
-import { isLocal, isUnconfirmed, type NodeRequest } from './node-request.js';
+import { isLocal, isQuorumRead, isUnconfirmed, type NodeRequest } from './node-request.js';
 import { OwnCluster } from './own-cluster.js';
 import { RequestIds } from './request-ids.js';
 import type { SessionParts } from './sessions.js';
@@ -190,7 +190,7 @@ export class Nodes {
   }
 
   #check(link: Link, signal: AbortSignal | undefined): Promise<ClientAnswer | Error | undefined> {
-    return link.check(new Attempt({ method: 'GET', path: '', signal }, this.timeoutMs, false));
+    return link.check(new Attempt({ type: 'plain', method: 'GET', path: '', signal }, this.timeoutMs, false));
   }
 
   get urls(): readonly string[] {
@@ -348,8 +348,9 @@ export class Nodes {
  * Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A long
  * poll isn't repeated here, because only its caller knows how much longer to wait.
  */
-function isWorthRepeating({ value, job, list, untilMs }: NodeRequest, { status }: ClientAnswer): boolean {
-  const needsQuorum = (job ?? list ?? value?.condition) !== undefined || value?.isQuorum;
+function isWorthRepeating(request: NodeRequest, { status }: ClientAnswer): boolean {
+  const { type, untilMs } = request;
+  const needsQuorum = type === 'conditional' || type === 'job' || type === 'list' || isQuorumRead(request);
   return !needsQuorum && status !== 201 && untilMs === undefined;
 }
 

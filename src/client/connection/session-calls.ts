@@ -4,25 +4,24 @@ import type { RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { errorOfNodeAnswer, type Refused } from '../errors.js';
 import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
-import { type NodeRequest, waitMsOf } from './node-request.js';
+import { isAboutValue, type NodeRequest, type ValueRequest, waitMsOf } from './node-request.js';
 import type { SessionAnswer, SessionCall } from './session-frames.js';
 
 /** Converts a call to session format, just before it is sent. Returns `undefined` if the call needs HTTP. */
 export function sessionCallOf(call: NodeRequest, url: string, canFailOver: boolean): SessionCall | undefined {
-  const { job, body } = call;
   const waitMs = waitMsOf(call);
-  if (job === undefined) return valueCallOf(call, waitMs, canFailOver);
+  if (isAboutValue(call)) return valueCallOf(call, waitMs, canFailOver);
+  if (call.type !== 'job') return undefined;
+  const { job, body } = call;
   const query = job.query(url, waitMs);
   const head = { operation: job.operation, key: job.subject, canFailOver, isHeld: waitMs > 0, body: query };
   return body === undefined ? head : changeOf(head, query, body);
 }
 
-function valueCallOf(
-  { method, value, isCurrent = false, body = '' }: NodeRequest,
-  waitMs: number,
-  canFailOver: boolean,
-): SessionCall | undefined {
-  if (value === undefined || value.isForced || method === 'POST') return undefined;
+function valueCallOf(request: ValueRequest, waitMs: number, canFailOver: boolean): SessionCall | undefined {
+  const { method, value, body = '' } = request;
+  if (value.isForced) return undefined;
+  const isCurrent = request.type === 'read' && request.isCurrent === true;
   const ttl = isCurrent ? CURRENT_READ : (secondsIn(value.ttl) ?? 0);
   const { key, known = '', condition, isInLine, isLock, isData, isLongHeld, isCache } = value;
   const isQuorum = isCurrent || value.isQuorum === true;
@@ -67,10 +66,10 @@ function shortBody(body: RequestBody): SessionCall['body'] | undefined {
 
 /** Converts a session answer to the form that HTTP calls return. */
 export function answerOf(
-  { value }: NodeRequest,
+  { type }: NodeRequest,
   { status, code, isCutOff, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
 ): ClientAnswer {
-  const fence = value?.condition === undefined ? undefined : whole(new TextDecoder().decode(body));
+  const fence = type === 'conditional' ? whole(new TextDecoder().decode(body)) : undefined;
   return {
     status,
     code,

@@ -155,9 +155,8 @@ export class Sessions {
   }
 
   /** A list of tasks stands for many calls. */
-  #openIfBusy({ job }: NodeRequest): Session | undefined {
-    const isList = job?.operation === OPERATIONS.ADD_MANY || job?.operation === OPERATIONS.DONE_MANY;
-    if (this.isInProcess || isList) return this.#open(0);
+  #openIfBusy(call: NodeRequest): Session | undefined {
+    if (this.isInProcess || (call.type === 'job' && call.isList)) return this.#open(0);
     const nowMs = performance.now();
     if (nowMs - this.#sinceMs > BUSY_MS) {
       this.#sinceMs = nowMs;
@@ -210,8 +209,8 @@ export class Sessions {
   }
 }
 
-function fitsSession({ method, value, job, body = '' }: NodeRequest): boolean {
-  const hasOperation = job !== undefined || (value !== undefined && method !== 'POST');
+function fitsSession({ type, body = '' }: NodeRequest): boolean {
+  const hasOperation = type !== 'plain' && type !== 'list';
   return hasOperation && body.length <= MAX_BODY_BYTES;
 }
 

@@ -1,6 +1,6 @@
 import { MAX_TASKS_PER_REQUEST } from '../../contract/http-api.js';
 import { sizeOf } from '../arguments.js';
-import type { NodeRequest } from '../connection/node-request.js';
+import type { JobRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import { mayHaveChanged } from '../doubt.js';
@@ -39,7 +39,7 @@ interface SentList {
 }
 
 /** Continues the call at a position in a list. */
-type Continuation = (request: NodeRequest, at: number) => ClientAnswer | Promise<ClientAnswer>;
+type Continuation = (request: JobRequest, at: number) => ClientAnswer | Promise<ClientAnswer>;
 
 /**
  * Sends many adds, or many finished tasks, in one request. That request never takes effect twice. Each call that it
@@ -125,7 +125,7 @@ export class Batches implements Lists {
     const age = nodes.deadlines.stopwatch();
     const endMs = performance.now() + nodes.timeoutMs;
     const body = `{"tasks":[${tasks.join()}]}`;
-    const list = Object.assign(queueRequest(operation, queue, '', undefined), { body, isOnce: true });
+    const list = Object.assign(queueRequest(operation, queue, '', undefined), { body, isList: true });
     let answer: ClientAnswer | undefined;
     try {
       answer = await nodes.ask(list);

@@ -1,6 +1,6 @@
 import { OPERATIONS } from '../../contract/session-format.js';
 import { dataPath, wholeNumber } from '../arguments.js';
-import type { NodeRequest } from '../connection/node-request.js';
+import type { JobRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { outOfTime } from '../errors.js';
@@ -53,6 +53,7 @@ export async function increment(
     initial_ttl: asked,
   });
   const answer = await sendInTurn(nodes, slots, {
+    type: 'job',
     method: 'POST',
     path: `/v1/increment?key=${encodeURIComponent(key)}`,
     job: { operation: OPERATIONS.INCREMENT, subject: key, query: () => query },
@@ -65,9 +66,9 @@ export async function increment(
 }
 
 /** New calls are rejected while the line is a timeout behind. */
-function sendInTurn(nodes: Nodes, slots: Slots, request: NodeRequest): Promise<ClientAnswer> {
+function sendInTurn(nodes: Nodes, slots: Slots, request: JobRequest): Promise<ClientAnswer> {
   const timedOut = (): Error =>
-    outOfTime(`did not increment '${request.job?.subject}': this client's earlier increments did not succeed in time`);
+    outOfTime(`did not increment '${request.job.subject}': this client's earlier increments did not succeed in time`);
   if (slots.longestWaitMs(LINE) > nodes.timeoutMs) throw timedOut();
   return slots.run(LINE, { signal: request.signal, timeoutMs: nodes.timeoutMs, timedOut }, async () => {
     const sentMs = performance.now();

@@ -1,5 +1,6 @@
 import { BadUsage } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
+import type { Page } from '../pages.js';
 import { queryOf } from '../query.js';
 import type { ListedTask, ListTasksOptions } from '../types.js';
 import { contentOf, type ErrorJson, errorOf, type ProgressJson, progressOf, type TaskJson } from './content.js';
@@ -19,9 +20,8 @@ export interface PageOptions extends ListTasksOptions {
   readonly size?: number | undefined;
 }
 
-export interface TaskPage {
+export interface TaskPage extends Page {
   readonly tasks: readonly ListedTask[];
-  readonly cursor: string | undefined;
 }
 
 export async function pageOfTasks(
@@ -44,5 +44,5 @@ export async function pageOfTasks(
       ...progressOf(task),
     }),
   );
-  return { tasks: await Promise.all(tasks), cursor: page.next_cursor };
+  return { tasks: await Promise.all(tasks), next: page.next_cursor };
 }

@@ -1,4 +1,4 @@
-import type { NodeRequest } from '../connection/node-request.js';
+import type { JobRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { reasonIn } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
@@ -19,7 +19,7 @@ export class OrderedRepeats {
     this.#nodes = nodes;
   }
 
-  ask(request: NodeRequest): Promise<ClientAnswer> {
+  ask(request: JobRequest): Promise<ClientAnswer> {
     if (this.#last === undefined) this.#movedMs = performance.now();
     const repeat = (): Promise<ClientAnswer> => this.#repeat(request);
     const answer = this.#last?.then(repeat, repeat) ?? repeat();
@@ -27,7 +27,7 @@ export class OrderedRepeats {
     return answer;
   }
 
-  async #repeat(request: NodeRequest): Promise<ClientAnswer> {
+  async #repeat(request: JobRequest): Promise<ClientAnswer> {
     const cause = this.#outage;
     if (cause !== undefined && request.earlier === undefined) throw notSentAfter(cause);
     if (cause !== undefined)

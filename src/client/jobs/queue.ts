@@ -1,9 +1,10 @@
 import { queueName, taskId, waitingMs, wholeNumber } from '../arguments.js';
 import { listing } from '../calls/keys.js';
-import type { NodeRequest } from '../connection/node-request.js';
+import type { JobRequest } from '../connection/node-request.js';
 import { inDoubt } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { jsonIn } from '../json-answers.js';
+import { pagesOf } from '../pages.js';
 import { queryOf, randomId } from '../query.js';
 import { askedTtl, optionalLifetime, secondsIn, wantsExact } from '../ttls.js';
 import type {
@@ -102,8 +103,7 @@ export class TaskQueue implements Queue {
 
   async #clear(signal: AbortSignal | undefined): Promise<number> {
     let cleared = 0;
-    let cursor: string | undefined;
-    do {
+    const clearPage = async (cursor: string | undefined) => {
       const request = queueRequest('CLEAR', this.name, queryOf({ cursor }), signal);
       const answer = await this.#change(request).catch((error: unknown) => {
         throw cleared > 0 && !signal?.aborted
@@ -111,13 +111,13 @@ export class TaskQueue implements Queue {
           : error;
       });
       const page = jsonIn<{ readonly cleared: number; readonly next_cursor?: string }>(answer, 'cleared');
-      cleared += page.cleared;
-      cursor = page.next_cursor;
-    } while (cursor);
+      return { cleared: page.cleared, next: page.next_cursor };
+    };
+    for await (const page of pagesOf(clearPage)) cleared += page.cleared;
     return cleared;
   }
 
-  #change(request: NodeRequest): Promise<ClientAnswer> {
+  #change(request: JobRequest): Promise<ClientAnswer> {
     return this.#context.calls.finish(this.#context.nodes.ask(request));
   }
 
@@ -191,12 +191,7 @@ export class TaskQueue implements Queue {
   }
 
   async *#list(options: ListTasksOptions): AsyncGenerator<ListedTask, void, undefined> {
-    let cursor: string | undefined;
-    do {
-      const page = await pageOfTasks(this.#context, this.name, { ...options, cursor });
-      yield* page.tasks;
-      cursor = page.cursor;
-    } while (cursor);
+    for await (const page of pagesOf((cursor) => this.pageOfTasks({ ...options, cursor }))) yield* page.tasks;
   }
 
   async requeue(id: string, options: RequeueOptions = {}): Promise<boolean> {

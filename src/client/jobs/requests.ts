@@ -1,7 +1,7 @@
 import { OPERATIONS } from '../../contract/session-format.js';
 import type { Cipher } from '../cipher.js';
 import type { Closers } from '../closing.js';
-import type { JobCall, NodeRequest } from '../connection/node-request.js';
+import type { JobCall, JobRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import type { Parameters } from '../query.js';
@@ -14,7 +14,7 @@ export type ListOperation = 'ADD_MANY' | 'DONE_MANY';
 /** A call that can share a request with others of its kind. */
 export interface ListedCall {
   /** The call in a request of its own. */
-  readonly request: NodeRequest;
+  readonly request: JobRequest;
   /** Called once, just before the list is sent. */
   readonly parameters: (url: string) => Parameters;
 }
@@ -71,7 +71,7 @@ const ROUTES = {
 } as const;
 
 /** See `whileMajority`. */
-export function queueProbe(queue: string): NodeRequest {
+export function queueProbe(queue: string): JobRequest {
   return queueRequest('TASK', queue, 'id=0', undefined);
 }
 
@@ -80,8 +80,8 @@ export function queueRequest(
   queue: string,
   query: string | JobCall['query'],
   signal: AbortSignal | undefined,
-): NodeRequest {
+): JobRequest {
   const [method, end, isGuarded] = ROUTES[name];
   const job = { operation: OPERATIONS[name], subject: queue, query: typeof query === 'string' ? () => query : query };
-  return { method, path: `/v1/queues/${queue}${end}`, job, signal, isGuarded };
+  return { type: 'job', method, path: `/v1/queues/${queue}${end}`, job, signal, isGuarded };
 }

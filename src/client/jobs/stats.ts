@@ -1,6 +1,7 @@
 import { OPERATIONS } from '../../contract/session-format.js';
 import type { Nodes } from '../connection/nodes.js';
 import { jsonIn } from '../json-answers.js';
+import { pagesOf } from '../pages.js';
 import { queryOf } from '../query.js';
 import type { QueueInfo, QueueStats, QueuesOptions } from '../types.js';
 
@@ -29,14 +30,14 @@ export async function* listQueues(
 export async function* listQueuesJson(
   nodes: Nodes,
   { prefix, signal }: QueuesOptions,
-  cursor?: string,
+  start?: string,
 ): AsyncGenerator<StatsJson, void, undefined> {
-  do {
+  const load = async (cursor: string | undefined) => {
     const query = queryOf({ prefix, cursor });
     const job = { operation: OPERATIONS.QUEUES, subject: 'queues', query: () => query };
-    const answer = await nodes.ask({ method: 'GET', path: '/v1/queues', job, signal });
+    const answer = await nodes.ask({ type: 'job', method: 'GET', path: '/v1/queues', job, signal });
     const page = jsonIn<{ readonly queues: readonly StatsJson[]; readonly next_cursor?: string }>(answer, 'queues');
-    yield* page.queues;
-    cursor = page.next_cursor;
-  } while (cursor);
+    return { queues: page.queues, next: page.next_cursor };
+  };
+  for await (const page of pagesOf(load, start)) yield* page.queues;
 }

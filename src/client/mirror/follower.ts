@@ -242,7 +242,7 @@ export class Follower {
     const key = changedKey(request);
     if (key === undefined || !this.follows(key)) return;
     // An increment or a failed condition shows another client's change.
-    if (answer !== undefined && (request.job !== undefined || answer.status >= 400)) this.saw([]);
+    if (answer !== undefined && (request.type === 'job' || answer.status >= 400)) this.saw([]);
     if (this.#own.size >= MAX_PENDING) {
       this.#own.clear();
       this.#connection?.ended.abort(new NotReachable("the mirror can't keep up with its client's writes"));

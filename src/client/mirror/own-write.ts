@@ -1,5 +1,5 @@
 import { OPERATIONS } from '../../contract/session-format.js';
-import { isChange, type NodeRequest } from '../connection/node-request.js';
+import type { NodeRequest } from '../connection/node-request.js';
 import type { ClientAnswer } from '../entry.js';
 import { stopwatch } from '../time.js';
 import type { Copy } from './copy.js';
@@ -14,8 +14,8 @@ export interface OwnWrite {
 
 /** Returns the key that a request may change. */
 export function changedKey(request: NodeRequest): string | undefined {
-  if (request.job?.operation === OPERATIONS.INCREMENT) return request.job.subject;
-  return isChange(request) ? request.value?.key : undefined;
+  if (request.type === 'job') return request.job.operation === OPERATIONS.INCREMENT ? request.job.subject : undefined;
+  return request.type === 'put' || request.type === 'conditional' ? request.value.key : undefined;
 }
 
 /** Puts the result of a change into the copy if the answer gives it, in case the client goes offline right away. */

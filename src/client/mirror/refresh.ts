@@ -1,6 +1,7 @@
 import { dataPath } from '../arguments.js';
 import { askInfo, headInfo, keyPage } from '../calls/keys.js';
 import { Values } from '../calls/values.js';
+import { pagesOf } from '../pages.js';
 import { type Stopwatch, stopwatch } from '../time.js';
 import type { Entry, KeyInfo } from '../types.js';
 import { type Copy, type Held, keyBytes, leftMs } from './copy.js';
@@ -101,20 +102,20 @@ export class Refresh {
     const isCurrent = this.#copy.state === 'complete';
     const listed = new Map<string, Held>();
     let bytes = 0;
-    let after: string | undefined;
-    do {
-      const query = { prefix, after, signal, isCurrent, urls: [url] };
+    const query = { prefix, signal, isCurrent, urls: [url] };
+    const load = async (after: string | undefined) => {
       const age = stopwatch();
-      const page = await keyPage(nodes, query, KEYS_A_REQUEST, true);
-      for (const item of page.keys) {
+      return { ...(await keyPage(nodes, { ...query, after }, KEYS_A_REQUEST, true)), age };
+    };
+    for await (const { keys, age } of pagesOf(load)) {
+      for (const item of keys) {
         const info = await askInfo(nodes, item, query);
         if (info === undefined) continue;
         listed.set(info.key, { info, age, value: undefined });
         bytes += keyBytes(info.key);
       }
       if (bytes > this.#copy.maxBytes) return undefined;
-      after = page.next_cursor;
-    } while (after);
+    }
     return listed;
   }
 
@@ -171,7 +172,7 @@ export class Refresh {
     const { nodes, url, signal } = this.#source;
     const age = stopwatch();
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
-    const answer = await nodes.ask({ method, path, value: { key, isQuorum }, signal }, [url]);
+    const answer = await nodes.ask({ type: 'read', method, path, value: { key, isQuorum }, signal }, [url]);
     const info = headInfo(key, answer);
     // The bytes may be a view of a larger buffer.
     const value =

@@ -30,12 +30,13 @@ export function sightingOf(change: Change): Sightings[number] {
  * no keys, but its producer may have written some first.
  */
 export function sightingsIn(
-  { method, path, body, value, job }: NodeRequest,
+  request: NodeRequest,
   answer: ClientAnswer,
   prefix: string,
   copy: Copy,
 ): Sightings | undefined {
-  if (job !== undefined) return HANDOFFS.includes(job.operation) ? [] : undefined;
+  if (request.type === 'job') return HANDOFFS.includes(request.job.operation) ? [] : undefined;
+  const { path, body } = request;
   if (path.startsWith(LIST_PATH))
     return listed(new URLSearchParams(path.slice(LIST_PATH.length)), answer, prefix, copy);
   if (path === '/v1/read') {
@@ -45,8 +46,9 @@ export function sightingsIn(
     const seen: Sightings | undefined = found && keys.map((key) => [key, found.get(key)]);
     return seen && unlessHeld(seen, copy);
   }
-  if ((method !== 'GET' && method !== 'HEAD') || !value?.key.startsWith(prefix)) return undefined;
-  return unlessHeld([[value.key, headInfo(value.key, answer)]], copy);
+  if (request.type !== 'read' || !request.value.key.startsWith(prefix)) return undefined;
+  const { key } = request.value;
+  return unlessHeld([[key, headInfo(key, answer)]], copy);
 }
 
 /** A key that both lack is still news: the copy may be about to get a value that has since been deleted. */

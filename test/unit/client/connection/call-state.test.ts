@@ -11,13 +11,22 @@ const URLS = ['a', 'b'];
 const TIMEOUT_MS = 3000;
 const DEADLINE = { fromMs: 0, untilMs: 900, text: '0-900', startMs: 0, sentMs: 0, endMs: 900 };
 
-const GET: NodeRequest = { method: 'GET', path: '', value: { key: 'k' } };
-const PUT: NodeRequest = { ...GET, method: 'PUT' };
-const CREATE: NodeRequest = { ...PUT, value: { key: 'k', condition: '*' } };
+const GET: NodeRequest = { type: 'read', method: 'GET', path: '', value: { key: 'k' } };
+const PUT: NodeRequest = { ...GET, type: 'put', method: 'PUT' };
+const CREATE: NodeRequest = { ...PUT, type: 'conditional', value: { key: 'k', condition: '*' } };
 const ADD: NodeRequest = {
+  type: 'job',
   method: 'POST',
   path: '',
   job: { operation: OPERATIONS.ADD, subject: 'q', query: () => '' },
+};
+const LIST: NodeRequest = {
+  type: 'list',
+  method: 'POST',
+  path: '',
+  list: { hasPuts: false },
+  requestId: 'r',
+  isLocal: false,
 };
 
 type Event = Parameters<typeof nextCall<In<'waiting' | 'checking' | 'sending' | 'recovering'>>>[1];
@@ -107,7 +116,7 @@ test.each<[string, NodeRequest, (Event | number)[], string, object?]>([
   ['prefers a doubt to a refusal', CREATE, [...IN_DOUBT, DUE, fault('refused'), RECOVERED], 'failed unknown', UNKNOWN],
   ['prefers a doubt to the timeout', CREATE, [...IN_DOUBT, 5000, DUE], 'failed unknown', UNKNOWN],
   ['reports an error that outweighs a doubt', ADD, [...IN_DOUBT, DUE, NO_ROOM], 'failed unknown', { error: { message: 'no room' } }],
-  ['ends at its first doubt with isOnce', { ...CREATE, isOnce: true }, IN_DOUBT, 'failed unknown', UNKNOWN],
+  ['ends a list at its first doubt', LIST, IN_DOUBT, 'failed unknown', UNKNOWN],
   ['takes over an earlier doubt', { ...CREATE, earlier: { cause: new Error(), age: () => 0 } }, [], 'waiting ab unknown'],
 ])('a call %s', (_, request, events, summary, details = {}) => {
   const step = run(request, events);
