@@ -28,13 +28,18 @@ function isIpv6(text: string): boolean {
   return halves.length === 2 ? width <= 7 : width === 8;
 }
 
+/** Removes the brackets that a URL puts around an IPv6 address. */
+export function withoutBrackets(host: string): string {
+  return host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host;
+}
+
 /**
  * Returns the form in which hosts are stored and compared: lower case, without brackets. Returns `undefined` if `text`
  * is neither a host name (RFC 1123, plus underscores) nor an IP address.
  */
 export function normaliseHost(text: string): string | undefined {
   if (text.length === 0 || text.length > MAX_HOST_LENGTH) return undefined;
-  const host = (text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text).toLowerCase();
+  const host = withoutBrackets(text).toLowerCase();
   if (host.includes(':')) return isIpv6(host) ? host : undefined;
   if (text.startsWith('[')) return undefined;
   if (IPV4.test(host)) return host;

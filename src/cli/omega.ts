@@ -69,14 +69,19 @@ export interface ShowFlags extends TrustFlags, ClientFlags {
 
 /** `omega show --url`: prints the root list of a running node. */
 async function showNode(io: CliIo, flags: ShowFlags): Promise<number> {
-  const cacheFlags = { '--cache-dir': flags.cacheDir, '--pubkey': flags.pubkey, '--pubkey-file': flags.pubkeyFile };
-  const [flag] = Object.entries(cacheFlags).find(([, value]) => value !== undefined) ?? [];
-  if (flag) throw usageError(`--url cannot be combined with ${flag}: a running node verifies its own list`);
+  refuseCacheFlags(flags);
   const { answer, clients } = await reach(io, clientsOf(io, flags), (client) => client.status());
   const { node_id: nodeId, omega } = answer;
   if (omega === undefined)
     return fail(io, `${clients[0].url} has no signed root list: either none is configured, or it is an upstream node`);
   return print(io, flags, omega, undefined, rowsOf(nodeId, omega));
+}
+
+function refuseCacheFlags({ cacheDir, pubkey, pubkeyFile }: ShowFlags): void {
+  const cacheFlags = { '--cache-dir': cacheDir, '--pubkey': pubkey, '--pubkey-file': pubkeyFile };
+  const [flag] = Object.entries(cacheFlags).find(([, value]) => value !== undefined) ?? [];
+  if (flag === undefined) return;
+  throw usageError(`--url cannot be combined with ${flag}: a running node verifies its own list`);
 }
 
 function rowsOf(nodeId: string, omega: RootListStatus): readonly (readonly string[])[] {

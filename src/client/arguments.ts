@@ -1,4 +1,5 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { parseYesOrNo } from '../basics/yes-no.js';
 import { BEARER_TOKEN, DISCOVER_VARIABLE, parseDuration, withoutSecrets } from '../contract/http-api.js';
 import { BadUsage, TooLarge } from './errors.js';
 import { type Loss, lossIn, typeTagOf } from './json-loss.js';
@@ -39,8 +40,8 @@ export function flag(name: string, value: boolean | undefined): boolean | undefi
 /** Parses the value of `DISCOVER_VARIABLE`. */
 export function discoverIn(text: string | undefined): boolean | undefined {
   if (!text) return undefined;
-  if (/^(true|1|yes|on)$/i.test(text)) return true;
-  if (/^(false|0|no|off)$/i.test(text)) return false;
+  const value = parseYesOrNo(text);
+  if (value !== undefined) return value;
   throw new BadUsage(`${DISCOVER_VARIABLE} must be true or false`);
 }
 

@@ -6,16 +6,16 @@ import {
   normaliseHost,
   parseHostPort,
   type Seed,
+  withoutBrackets,
 } from '../basics/address.js';
 import { MAX_ID_BYTES } from '../basics/limits.js';
 import { DELETED, LOCKED } from '../basics/version.js';
+import { NO, parseYesOrNo, YES } from '../basics/yes-no.js';
 import { isZone } from '../basics/zone.js';
 import { accept, refuse } from '../runtime/text.js';
 import { type Completion, itemsOf, parseList, type ValueType } from './value-types.js';
 
 const CONTROL = /\p{Cc}/u;
-const YES = ['true', '1', 'yes', 'on'];
-const NO = ['false', '0', 'no', 'off'];
 
 /** Matches an unexpanded variable reference: `$(NAME)`, `${NAME}`, or a lone `$NAME`. */
 const UNFILLED = /\$\(\w+\)|\$\{\w[^}]*\}|^\$\w+$/;
@@ -82,9 +82,8 @@ export const yesNo: ValueType<boolean> = {
   placeholder: 'boolean',
   allowed: 'true or false (also 1, 0, yes, no, on, off)',
   parse: (text) => {
-    const word = text.trim().toLowerCase();
-    if (YES.includes(word)) return accept(true);
-    return NO.includes(word) ? accept(false) : refuse();
+    const value = parseYesOrNo(text.trim());
+    return value === undefined ? refuse() : accept(value);
   },
   completion: ['true', 'false'],
   isSwitch: true,
@@ -188,7 +187,7 @@ export const bindHost: ValueType<string> = {
   allowed: 'a local IP address or host name without a port',
   parse: (text) => {
     const trimmed = text.trim();
-    const bare = trimmed.startsWith('[') && trimmed.endsWith(']') ? trimmed.slice(1, -1) : trimmed;
+    const bare = withoutBrackets(trimmed);
     const { address = trimmed, zone = '' } = SCOPED_IPV6.exec(bare)?.groups ?? {};
     const host = zone !== '' && !address.includes(':') ? undefined : normaliseHost(address);
     return host === undefined ? refuse() : accept(host + zone);

@@ -64,6 +64,9 @@ export const ENCLAVE_HEADER = 'X-REPRAM-Enclave';
  */
 export const MEMBERS_HEADER = 'X-REPRAM-Members';
 
+/** Ends a list in `MEMBERS_HEADER` that leaves members out. */
+export const MEMBERS_CUT_SHORT = '+';
+
 /** Names the cause of a refusal with one of `ERROR_CODES`. */
 export const ERROR_HEADER = 'X-REPRAM-Error';
 

@@ -186,7 +186,7 @@ export class SourcePoller {
     const found = new Promise<boolean>((resolve) => {
       this.#onFound = () => resolve(true);
     });
-    const answers = Promise.all(this.#sources.map((source) => this.#ask(source)));
+    const answers = Promise.all(this.#askAll());
     if (!(await Promise.race([found, answers.then((all) => all.includes(true))]))) return false;
     await within(this.#ports.clock, answers, LAGGARD_MS);
     return true;
@@ -194,7 +194,11 @@ export class SourcePoller {
 
   /** Queries every source again during a poll. The first valid list from either attempt ends the poll. */
   pollAgain(): void {
-    for (const source of this.#sources) void this.#ask(source);
+    this.#askAll();
+  }
+
+  #askAll(): readonly Promise<boolean>[] {
+    return this.#sources.map((source) => this.#ask(source));
   }
 
   /** Verifies a line, and offers it to the holder. Returns its error code, or `undefined` if it is valid. */

@@ -31,15 +31,20 @@ function hasOlderList({ state, answer, legacyListS }: NodeFacts, newest: KnownLi
   return own.expires === newest.expires ? own.hash !== newest.hash : own.expires < newest.expires;
 }
 
-/** Names the members and attached nodes that have an older list. Nodes without any list have their own warning. */
-export function olderRootLists(known: readonly NodeFacts[], believed: readonly NodeFacts[]): NodesWarning | undefined {
+/** Finds the members and attached nodes that have an older list. Nodes without any list have their own warning. */
+function nodesBehind(known: readonly NodeFacts[], believed: readonly NodeFacts[]) {
   const newest = newestList(believed);
-  if (newest === undefined) return undefined;
+  if (newest === undefined) return { members: [], ids: [] };
   const members = known.filter((node) => node.answer?.root_list?.expires !== 0 && hasOlderList(node, newest));
   const children = known.flatMap(
     ({ state, answer }) => (state === 'alive' && answer?.root_list?.children_behind) || [],
   );
-  const nodes = [...new Set([...members.map(({ id }) => id), ...children])].sort();
+  return { members, ids: [...new Set([...members.map(({ id }) => id), ...children])].sort() };
+}
+
+/** Warns about the nodes that have an older list. */
+export function olderRootLists(known: readonly NodeFacts[], believed: readonly NodeFacts[]): NodesWarning | undefined {
+  const { members, ids: nodes } = nodesBehind(known, believed);
   if (nodes.length === 0) return undefined;
   const isOne = nodes.length === 1;
   const advice = `If that lasts, run "${REFRESH}" on ${isOne ? 'it' : 'them'} to see why`;
@@ -96,7 +101,7 @@ export function oldRootsNote(known: readonly NodeReport[]): string {
   const ids = running.filter((node) => node.uncounted === 'non-voting' && wasRoot(node)).map(({ id }) => id);
   if (ids.length === 0) return '';
   const note = `; the old ${ids.length === 1 ? 'root' : 'roots'} ${listed(ids.sort(), MAX_OLD_ROOTS)} may stop now`;
-  const behind = olderRootLists(known, believed)?.nodes ?? [];
+  const behind = nodesBehind(known, believed).ids;
   const unreached = running.flatMap(({ isSelf, isRoot, answer }) => {
     // A parent without a list of its own passes none on.
     if (answer?.root_list === undefined) return answer?.children ?? [];

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { formatHostPort } from '../../basics/address.js';
-import { MEMBERS_HEADER } from '../../contract/http-api.js';
+import { MEMBERS_CUT_SHORT, MEMBERS_HEADER } from '../../contract/http-api.js';
 import { isGone, isLive, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { RootList } from '../../gossip/peers/roots.js';
 import { isSettled } from '../../gossip/state/formation-states.js';
@@ -13,9 +13,6 @@ import type { Core } from '../parts/core.js';
 
 /** The addresses of one list take at most this much, so that the header passes any client's limit. */
 export const MAX_ADDRESS_BYTES = 2048;
-
-/** Ends a list that leaves members out. */
-const CUT_SHORT = '+';
 
 /** The line that `MEMBERS_HEADER` describes, and its first field. */
 export interface MemberLine {
@@ -106,5 +103,5 @@ function fitted(addresses: readonly string[]): readonly string[] {
     bytes += address.length + 1;
     return bytes <= MAX_ADDRESS_BYTES;
   });
-  return fitting.length < addresses.length ? [...fitting, CUT_SHORT] : fitting;
+  return fitting.length < addresses.length ? [...fitting, MEMBERS_CUT_SHORT] : fitting;
 }

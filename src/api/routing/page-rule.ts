@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
+import { withoutBrackets } from '../../basics/address.js';
 import { originOf } from '../../config/origin-list.js';
 import { mayBeBrowser } from '../../network/http/admin-access.js';
 import { quoted } from '../../runtime/text.js';
@@ -42,7 +43,7 @@ export function foreignPageOf(headers: IncomingHttpHeaders, { origins, names }: 
 /** A page can point its own host name at this address (DNS rebinding), and then has the same origin. */
 function pageUnderUnknownName(host: string, names: ReadonlySet<string>): ForeignPage | undefined {
   const name = URL.parse(`http://${host}`)?.hostname ?? '';
-  if (isLocalName(name) || isIP(name.replace(/^\[|\]$/g, '')) > 0 || names.has(name)) return undefined;
+  if (isLocalName(name) || isIP(withoutBrackets(name)) > 0 || names.has(name)) return undefined;
   const fault = `Host name not allowed: this node doesn't know the name ${quoted(name)}`;
   return { fault, isOtherSite: false, canBeNamed: true };
 }

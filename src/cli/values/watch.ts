@@ -127,7 +127,7 @@ function livenessOf([first, ...others]: NodeClients): Liveness {
     );
   const failover = {
     hasOthers: () => others.length > 0,
-    isAnnounced: true,
+    canFailOver: true,
     findOther,
     moveToMajority: async () => false,
   };

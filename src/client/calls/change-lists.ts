@@ -135,8 +135,8 @@ export class ChangeLists {
 
   /** Whether a single put would look for another node after this 202. */
   #mayDoBetter(request: Change, { isCutOff, isWeak }: ClientAnswer): boolean {
-    const { canFailOver, spares } = this.#nodes;
-    return (isCutOff || !isWeak) && (canFailOver || (spares.length > 0 && !isLocal(request)));
+    const { hasSeveralUrls, spares } = this.#nodes;
+    return (isCutOff || !isWeak) && (hasSeveralUrls || (spares.length > 0 && !isLocal(request)));
   }
 
   #tellMirrors(request: Change, answer: ClientAnswer | undefined): void {

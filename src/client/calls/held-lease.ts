@@ -195,7 +195,7 @@ export class HeldLease implements Claim {
   async #ask<T>(signal: AbortSignal | undefined, request: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { nodes } = this.#leased;
     const [url = ''] = nodes.urls;
-    const ms = nodes.canFailOver ? Math.max(this.leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
+    const ms = nodes.hasSeveralUrls ? Math.max(this.leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
     try {
       return await within(this.hasRunOut ? this.leftMs : ms, signal, request);
     } catch (error) {

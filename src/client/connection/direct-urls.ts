@@ -1,3 +1,4 @@
+import { withoutBrackets } from '../../basics/address.js';
 import { resolvable } from '../../basics/promises.js';
 import { later } from '../time.js';
 
@@ -59,6 +60,6 @@ export class DirectUrls {
   }
 
   #ipsOf({ hostname }: URL): Promise<readonly string[]> {
-    return this.#lookup(hostname.replace(/^\[|\]$/g, ''));
+    return this.#lookup(withoutBrackets(hostname));
   }
 }

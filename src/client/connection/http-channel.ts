@@ -55,6 +55,7 @@ const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
 
 /** A stream brings the members only when it opens. While it lasts, a cheap request asks for them at this interval. */
 const MEMBERS_MS = 3000;
+/** Any key would do, because the members come in a header. The node gives this one no special meaning. */
 const MEMBERS_PATH = `${DATA_PREFIX}repram-members`;
 
 type Topology = Partial<Record<'peers' | 'dead', readonly { readonly address: string; readonly http_port: number }[]>>;

@@ -64,8 +64,8 @@ export type Reach = 'one' | 'known' | 'all';
 export interface Failover {
   /** Whether the client has another node to go to at the moment. */
   hasOthers(): boolean;
-  /** Whether the node knows that. If so, it ends long polls and streams when it is cut off. */
-  readonly isAnnounced: boolean;
+  /** Whether requests tell the node so. It then ends long polls and streams when it is cut off. */
+  readonly canFailOver: boolean;
   /** Checks the other nodes. Resolves with a function that moves new calls to the first that responds. */
   findOther(reach: Reach, signal: AbortSignal): Promise<(() => void) | undefined>;
   /** Moves new calls to a node that reaches a majority. Resolves with false if there is none. */
@@ -241,7 +241,7 @@ class Monitor {
   #tick(ms: number): void {
     if (this.#responses !== this.#node.responses) this.#reset();
     const isDue = this.#ageCalls(ms);
-    const mayHoldCalls = isDue || this.#node.failover?.isAnnounced === false;
+    const mayHoldCalls = isDue || this.#node.failover?.canFailOver === false;
     if (mayHoldCalls && this.#node.isCutOff) void this.#leaveForMajority();
     if (isDue || this.#isSuspected) {
       this.#silentMs = Math.max(this.#silentMs, 0);

@@ -1,5 +1,5 @@
 import { orElse } from '../../basics/error.js';
-import { parseNodeUrl } from '../../contract/http-api.js';
+import { MEMBERS_CUT_SHORT, parseNodeUrl } from '../../contract/http-api.js';
 
 /** Nodes send about 2 KiB at most. */
 const MAX_CHARS = 4096;
@@ -33,7 +33,14 @@ export function parseMemberList(text: string): MemberList | undefined {
   const [tag = '', clusterId, encoded = '', self = '', ...rest] = text.split(' ');
   const enclave = orElse(() => decodeURIComponent(encoded), undefined);
   if (text.length > MAX_CHARS || !TAG.test(tag) || !clusterId || !enclave || !isAddress(self)) return undefined;
-  return { tag, clusterId, enclave, self, addresses: rest.filter(isAddress), isComplete: rest.at(-1) !== '+' };
+  return {
+    tag,
+    clusterId,
+    enclave,
+    self,
+    addresses: rest.filter(isAddress),
+    isComplete: rest.at(-1) !== MEMBERS_CUT_SHORT,
+  };
 }
 
 function isAddress(text: string): boolean {

@@ -79,7 +79,7 @@ export class Nodes {
     this.#urls = [...this.#given];
     this.timeoutMs = timeoutMs;
     this.#warnOfNoContact = warn;
-    this.deadlines = new Deadlines(this.canFailOver);
+    this.deadlines = new Deadlines(this.hasSeveralUrls);
     const request = fetchOf(send, token);
     this.#parts = {
       ...{ fetch: request, exchange: exchange ?? exchangeOver(request), Socket, token },
@@ -116,8 +116,8 @@ export class Nodes {
     };
     const parts = { ...this.#parts, canFailOver, isLearned, members };
     const link: Link = new Link(url, parts, {
-      isAnnounced: canFailOver,
-      hasOthers: () => canFailOver || this.canFailOver || this.spares.length > 0,
+      canFailOver,
+      hasOthers: () => canFailOver || this.hasSeveralUrls || this.spares.length > 0,
       avoid: () => this.avoid(url),
       findOther: (reach, signal) => this.#findOther(url, reach, signal),
       moveToMajority: () => this.moveToMajority(url, undefined),
@@ -183,7 +183,7 @@ export class Nodes {
   /** Notes that a node rejected the token. It counts as reached, so the call can't move on to another cluster. */
   async deniedBy(url: string, signal: AbortSignal | undefined): Promise<void> {
     if (url === this.#servedBy) this.#servedBy = undefined;
-    if (!this.canFailOver || this.#servedBy !== undefined) return;
+    if (!this.hasSeveralUrls || this.#servedBy !== undefined) return;
     const link = this.linkTo(url);
     if (link.report.enclave === undefined) await this.#check(link, signal).catch(() => undefined);
     this.cluster.answered(link);
@@ -197,7 +197,8 @@ export class Nodes {
     return this.#urls;
   }
 
-  get canFailOver(): boolean {
+  /** Counts the given URLs, and a learned one that is in use. */
+  get hasSeveralUrls(): boolean {
     return this.#urls.length > 1;
   }
 

@@ -1,3 +1,4 @@
+import { withoutBrackets } from '../../basics/address.js';
 import { type ClientError, NotReachable, withCode } from '../errors.js';
 import { later, orNothing, unlessAborted } from '../time.js';
 import type { Link } from './link.js';
@@ -227,5 +228,5 @@ function differentClusters(links: readonly Link[]): ClientError {
 
 function addressOf(url: string): string {
   const { hostname, port, protocol } = new URL(url);
-  return `${hostname.replace(/^\[|\]$/g, '')}:${port || (protocol === 'https:' ? 443 : 80)}`;
+  return `${withoutBrackets(hostname)}:${port || (protocol === 'https:' ? 443 : 80)}`;
 }

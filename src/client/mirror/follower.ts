@@ -144,7 +144,7 @@ export class Follower {
     const waited = stopwatch();
     const { timeoutMs } = this.#nodes;
     const isReady = () => this.#copy.state !== 'incomplete';
-    const isLasting = () => !isPassing(this.#failure) || (isUnsuitable(this.#failure) && !this.#nodes.canFailOver);
+    const isLasting = () => !isPassing(this.#failure) || (isUnsuitable(this.#failure) && !this.#nodes.hasSeveralUrls);
     const isRefused = () => this.#failure !== undefined && isLasting();
     await this.#until(() => isReady() || isRefused() || waited() >= timeoutMs, signal);
     if (isReady()) return;

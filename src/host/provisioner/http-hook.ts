@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import { formatHostPort } from '../../basics/address.js';
+import { formatHostPort, withoutBrackets } from '../../basics/address.js';
 import { checkServerIdentity } from '../../client/server-identity.js';
 import { formatDuration } from '../../config/value-types.js';
 import { connectOptions, mayDial } from '../../network/transport/dialing.js';
@@ -26,7 +26,7 @@ export async function postOrder(
 ): Promise<ProvisionerAnswer> {
   const { url, token, timeoutMs, detail } = options;
   const { hostname, origin, pathname, search } = new URL(url);
-  if (!mayDial(hostname.replace(/^\[|\]$/g, ''))) {
+  if (!mayDial(withoutBrackets(hostname))) {
     return { kind: 'failed', detail: `refusing to send a request to the link-local address ${hostname}` };
   }
   const { Agent } = await import('undici');

@@ -1,5 +1,5 @@
 import { BlockList, isIP } from 'node:net';
-import { type HostPort, parseHostPort } from '../../basics/address.js';
+import { type HostPort, parseHostPort, withoutBrackets } from '../../basics/address.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -35,7 +35,7 @@ export function proxyFor(env: Environment, to: HostPort, isTls: boolean): ProxyS
 
 /** The host and port that an `http:` or `https:` URL leads to. */
 export function targetOf({ protocol, hostname, port }: URL): HostPort {
-  return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || (protocol === 'https:' ? 443 : 80)) };
+  return { host: withoutBrackets(hostname), port: Number(port || (protocol === 'https:' ? 443 : 80)) };
 }
 
 function parseProxy(text: string): ProxyServer | undefined {
@@ -61,7 +61,7 @@ function exempts(entry: string, { host, port }: HostPort): boolean {
   const pattern = entry.replace(/^\*?\./, '');
   const withPort = parseHostPort(pattern);
   if (withPort !== undefined) return withPort.port === port && matches(withPort.host, host);
-  return pattern === '*' || matches(pattern.replace(/^\[|\]$/g, ''), host);
+  return pattern === '*' || matches(withoutBrackets(pattern), host);
 }
 
 /** @param pattern a domain, which includes its subdomains, or an IP address with an optional prefix length */

@@ -117,9 +117,13 @@ export class Provisioning {
     if (this.#isStopped) return STOPPED;
     const answer = provisioner === undefined ? NO_PROVISIONER : await provisioner.run(verb, order);
     log[answer.kind === 'failed' ? 'warn' : 'info']('provisioner call finished', { verb, group, logicalId, ...answer });
-    const help = 'Provisioner calls, by verb and outcome.';
-    this.#parts.metrics.counter('repram_provisioner_calls_total', help, { verb, outcome: answer.kind }).inc();
+    this.#count(verb, answer.kind);
     return answer;
+  }
+
+  #count(verb: ProvisionerVerb, outcome: ProvisionerAnswer['kind']): void {
+    const help = 'Provisioner calls, by verb and outcome.';
+    this.#parts.metrics.counter('repram_provisioner_calls_total', help, { verb, outcome }).inc();
   }
 
   #invitation(): Pick<ManagerOrder, 'peers' | 'joinToken'> {
