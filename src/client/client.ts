@@ -84,6 +84,8 @@ const PRESENCE_TTL_S = 300;
 export class Client extends Reader implements Repram {
   /** Shown as the holder of this client's locks and the worker of its tasks. */
   readonly name: string | undefined;
+  /** Called when `keep` renews a value again after it has warned about a failure. Only for the commands. */
+  onRenewingAgain: ((key: string) => void) | undefined;
   readonly #nodes: Nodes;
   readonly #values: Values;
   readonly #puts: Puts;
@@ -255,6 +257,7 @@ export class Client extends Reader implements Repram {
       abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(put.ttl)),
       granted: (given) => this.#ttlWarnings.check('value', key, asked.ttl, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
+      recovered: () => this.onRenewingAgain?.(key),
       isClosing: () => this.#waits.isClosed,
     };
     return this.#order.run('write', key, options.signal, () => keep(kept, this.#nodes, this.#renewals, options.signal));

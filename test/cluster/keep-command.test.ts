@@ -123,6 +123,17 @@ test('runs the command while the cluster is down, at the start and later', async
   expect(keep.output).toContain('could not delete "outage"; it expires within 1 s');
 });
 
+test('says when its renewals work again', async () => {
+  const httpPort = await freePort();
+  const first = await startTestNode({ httpPort });
+  const keep = new Keep(['back', 'v', '--ttl', '1s', '--timeout', '500ms', '--', ...SERVER], `127.0.0.1:${httpPort}`);
+  await Promise.all([keep.prints('up'), keep.prints('keeping')]).finally(() => first.stop());
+  await keep.prints('cannot renew "back"');
+  const second = await startTestNode({ httpPort });
+  await keep.prints('renewing "back" again').finally(() => second.stop());
+  expect(await keep.endCommand()).toBe(7);
+});
+
 test('a refused write ends it only if it has no command', async () => {
   const words = ['refused', 'v', '--ttl', '999d'];
   const keep = new Keep([...words, '--', ...SERVER]);

@@ -2,6 +2,7 @@ import type { ChildProcess } from 'node:child_process';
 import { printable } from '../../basics/text.js';
 import { dataPath } from '../../client/arguments.js';
 import { keepAlive, onAbort } from '../../client/time.js';
+import { quoted } from '../../runtime/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
@@ -35,6 +36,7 @@ export async function runKeep(
   const value = await readValue(io, text, {});
   const onWarning = (warning: string): void => void say(io, printable(warning));
   const client = await clusterClient(io, flags, { isLasting: true, onWarning });
+  client.onRenewingAgain = () => void say(io, `renewing ${quoted(key)} again`);
   const hasCommand = words.length > 0;
   const registration = new Registration(io, client, { key, value, ttl: flags.ttl, mayGiveUp: !hasCommand });
   const check = new HealthCheck(io, flags);

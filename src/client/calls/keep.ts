@@ -30,6 +30,8 @@ export interface Kept {
   granted(ttl: number): void;
   /** Reports that renewals fail, once until one succeeds again. */
   failed(error: unknown): void;
+  /** Reports the first renewal that succeeds after `failed`. */
+  recovered(): void;
   /** `close()` waits for the first write, so that write must then stop trying. */
   isClosing(): boolean;
 }
@@ -105,6 +107,8 @@ class Keeper {
   }
 
   #written({ ttl, version }: Written): void {
+    // The first write isn't a renewal. Its caller learns of it when `keep` returns.
+    if (this.#hasReported && this.ttl > 0) this.#kept.recovered();
     this.ttl = ttl;
     this.#version = version;
     this.#sinceWritten = stopwatch();

@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Client } from '../../../../src/client/client.js';
 import { connect } from '../../../../src/client/index.js';
 import { answerWith, asked, type FetchCall, useScriptedFetch } from '../scripted-fetch.js';
 
@@ -37,6 +38,22 @@ async function start(ttl: number) {
   onTestFinished(() => presence.stop());
   return { presence, onWarning };
 }
+
+test('keep reports the end of each outage that it has warned about, and of no other', async () => {
+  const outages = [
+    [1000, 3000],
+    [10_000, 20_000],
+    [30_000, 40_000],
+  ];
+  answerWith(({ ms }) => (outages.some(([from, to]) => ms > from && ms < to) ? undecided() : stored(6)));
+  const told: string[] = [];
+  const repram = connect('a', { onWarning: (warning) => told.push(warning.split(',')[0]) }) as Client;
+  repram.onRenewingAgain = (key) => told.push(`again ${key}`);
+  const presence = await repram.keep('k', 'v', { ttl: 6 });
+  await vi.advanceTimersByTimeAsync(60_000);
+  presence.stop();
+  expect(told).toEqual(['cannot renew "k"', 'again k', 'cannot renew "k"', 'again k']);
+});
 
 test('keep uses only plain writes with an exact TTL, even after an outage', async () => {
   answerWith(({ ms }) => (ms > 0 && ms < 5000 ? undecided() : stored(6)));
