@@ -179,6 +179,40 @@ class CutOff(unittest.TestCase):
             change = next(connect([first, second]).watch("", timeout=10))
         self.assertEqual((change.kind, change.key), ("deleted", "k"))
 
+    def test_watch_reports_the_delete_of_a_key_that_its_failed_node_never_listed(self):
+        hello = 'data: {"id": 1, "kind": "hello"}\n\n'
+        deleted = 'data: {"id": 2, "kind": "deleted", "key": "unlisted"}\n\n'
+
+        def check(first_change):
+            # Only a stream that is open during the first listing sees the delete.
+            is_watched, has_failed = threading.Event(), threading.Event()
+
+            def failing(_, path):
+                if path.startswith("/v1/watch") and not has_failed.is_set():
+                    return 200, {}, hello
+                is_watched.wait(5)
+                has_failed.set()
+                return 500, {}, ""
+
+            def working(_, path):
+                if not path.startswith("/v1/watch"):
+                    return (200, {}, '{"keys": []}') if path.startswith("/v1/keys") else (404, {}, "")
+                events = hello if has_failed.is_set() else hello + deleted
+                is_watched.set()
+                return 200, {}, events
+
+            with served(stand_in(failing)) as first, served(stand_in(working)) as second:
+                change = first_change([first, second])
+            self.assertEqual((change.kind, change.key), ("deleted", "unlisted"))
+
+        async def first_async_change(urls):
+            async with connect_async(urls) as client, repram._io.closing(client.watch("", timeout=15)) as changes:
+                return await changes.__anext__()
+
+        with mock.patch("repram._watch._WITNESS_LAG", 0.5):
+            check(lambda urls: next(connect(urls).watch("", timeout=15)))
+            check(lambda urls: asyncio.run(first_async_change(urls)))
+
 
 class KilledNode(unittest.IsolatedAsyncioTestCase):
     async def test_both_clients_fail_over_to_the_next_node(self):

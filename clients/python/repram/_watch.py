@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import threading
 from contextlib import suppress
 from datetime import datetime
 from math import inf
-from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tuple
+from typing import Any, AsyncGenerator, Callable, Dict, List, Mapping, Optional, Set, Tuple
 
 from ._arguments import Duration, end_after, is_zero, path_of, utf8
 from ._calls import Calls
@@ -24,7 +25,7 @@ from ._errors import (
     is_unsuitable,
 )
 from ._failures import unknown_call, unreachable
-from ._io import Limits, closing
+from ._io import Limits, closing, in_background, run_blocking
 from ._listing import aged, list_keys, with_query
 from ._liveness import FAIL
 from ._request import QUORUM, Call
@@ -50,6 +51,12 @@ _UNLISTED = "the watch was interrupted and may have missed deletes, because it c
 
 # Timeout in seconds for the quorum read that confirms a deletion.
 _CONFIRM = 5
+
+# A first listing that ends within this many seconds needs no `_Witness`. Most do, so most watches open only one stream.
+_WITNESS_DELAY = 0.05
+
+# How many seconds a `_Witness` listens after the listing, because nodes send their events in batches.
+_WITNESS_LAG = 0.05
 
 
 class _Turns:
@@ -88,6 +95,41 @@ class _Turns:
     def give_back(self, url: str) -> None:
         self.ready.pop(url, None)
         self._plan.clear()
+
+
+class _Witness:
+    """
+    Follows a second node while a watch lists the keys that predate it. A key that is deleted before the listing reaches
+    it shows up only in an event. If the watch's node fails meanwhile, that event is lost, and the other nodes keep no
+    events unless someone is watching.
+    """
+
+    def __init__(self, open_stream: Callable[[Limits], AsyncGenerator[Any, None]]) -> None:
+        # The keys that went away, and the kind of each event. It grows only during one listing.
+        self.gone: Dict[str, str] = {}
+        self._ended = threading.Event()
+        self._has_started = False
+        in_background(lambda: run_blocking(self._listen(open_stream)))
+
+    async def _listen(self, open_stream: Callable[[Limits], AsyncGenerator[Any, None]]) -> None:
+        limits = Limits(stop=self._ended)
+        # The watch doesn't need this node unless its own fails too, so errors don't matter.
+        with suppress(ClientError, ValueError):
+            await limits.pause(_WITNESS_DELAY)
+            self._has_started = True
+            async with closing(open_stream(limits)) as events:
+                async for event in events:
+                    if event["kind"] in ("deleted", "expired"):
+                        self.gone[event["key"]] = event["kind"]
+
+    async def last_look(self, limits: Limits) -> Dict[str, str]:
+        """Waits for the last events, and returns a copy of `gone`."""
+        if self._has_started:
+            await limits.pause(_WITNESS_LAG)
+        return self.gone.copy()
+
+    def close(self) -> None:
+        self._ended.set()
 
 
 class _Watch:
@@ -215,7 +257,7 @@ class _Watch:
         last = self._last[1] if self._last and self._last[0] == url else None
         is_behind, self._is_behind = self._is_behind and last is None, True
         asked, self._was_listening = now(), False
-        async with closing(self._events(url, last)) as events:
+        async with closing(self._events(url, last, self._values, self._limits)) as events:
             async for event in events:
                 kind, self._was_listening = event["kind"], True
                 if kind == "cut-off":
@@ -272,6 +314,18 @@ class _Watch:
         """
         # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
         urls = list(dict.fromkeys((url, *self._nodes.urls)))
+        if len(urls) == 1:
+            await self._list_existing(urls)
+            return
+        witness = _Witness(lambda limits: self._events(urls[1], None, {}, limits))
+        try:
+            await self._list_existing(urls)
+            for key, kind in (await witness.last_look(self._limits)).items():
+                self._known.setdefault(key, (None, -inf if kind == "expired" else inf))
+        finally:
+            witness.close()
+
+    async def _list_existing(self, urls: List[str]) -> None:
         try:
             items = list_keys(self._calls, self._prefix, self._limits, {"details": "true"}, urls, is_optional=True)
             async for item in items:
@@ -287,14 +341,16 @@ class _Watch:
             self._unlisted = NotReachable(f"{_UNLISTED}: {error}")
             self._relist_at = now() + _RELIST
 
-    async def _events(self, url: str, last: Optional[int]) -> AsyncGenerator[Any, None]:
+    async def _events(
+        self, url: str, last: Optional[int], values: Mapping[str, str], limits: Limits
+    ) -> AsyncGenerator[Any, None]:
         """Yields the events from one connection until the node closes it."""
         headers = {} if last is None else {"Last-Event-ID": str(int(last))}
-        path = with_query("/v1/watch", prefix=self._prefix, **self._values)
+        path = with_query("/v1/watch", prefix=self._prefix, **values)
         # This asks the node to tell us if it is cut off. The client may learn of other nodes during the stream.
         if self._nodes.can_fail_over or self._nodes.members.is_on:
             path += "&failover=true"
-        call = Call("GET", path, self._limits, headers)
+        call = Call("GET", path, limits, headers)
         attempt = self._nodes.attempt(url, call, now() + min(self._nodes.timeout / len(self._nodes.urls), FAIL))
         # An idle connection may have been dropped, and a stream never returns its connection to the pool anyway.
         attempt.needs_new_connection = True

@@ -11,6 +11,7 @@ import type { Inherited } from './inherited-keys.js';
 import { aged, askInfo, infoOf, listKeys } from './keys.js';
 import type { Values } from './values.js';
 import { WatchNodes } from './watch-nodes.js';
+import { Witness } from './watch-witness.js';
 
 /** Tolerance for estimating when a value was written. TTLs are whole seconds, and node clocks differ slightly. */
 const ROUNDING_MS = 2000;
@@ -244,6 +245,20 @@ class Watch {
   async #noteExisting(url: string): Promise<void> {
     // If the node stalls now, the failover that follows needs this listing, so any node may provide it.
     const urls = [...new Set([url, ...this.#nodes.urls])];
+    const witness = this.#witnessAt(urls[1]);
+    await this.#listExisting(urls).finally(() => witness?.end(this.#signal));
+    for (const [key, kind] of witness?.gone ?? []) {
+      if (!this.#known.has(key)) this.#known.set(key, { endMs: kind === 'expired' ? 0 : Number.POSITIVE_INFINITY });
+    }
+  }
+
+  #witnessAt(url: string | undefined): Witness | undefined {
+    if (url === undefined) return undefined;
+    const query = { prefix: this.#prefix, withValues: false, since: undefined };
+    return new Witness((signal) => changesAt(this.#nodes, url, { ...query, signal }));
+  }
+
+  async #listExisting(urls: readonly string[]): Promise<void> {
     const query = { prefix: this.#prefix, signal: this.#signal, urls, isOptional: true };
     try {
       for await (const item of listKeys(this.#nodes, query, true)) {

@@ -258,6 +258,49 @@ test('watch reports a deletion although its node stalled during the first listin
   expect(seen).toEqual(['deleted gone']);
 });
 
+test.each(['deleted', 'expired'])('watch reports an unlisted key as %s after its node failed', async (kind) => {
+  const seen: string[] = [];
+  const abort = new AbortController();
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
+  const first = value('first', '"1"', 20);
+  const stallsAfterOnePage = (call: FetchCall) => {
+    if (call.ms > 0 || call.path.includes('cursor=')) return hang(call);
+    if (call.path.startsWith('/v1/watch')) return stream(call, [hello(1)], 'stays');
+    return Response.json({ keys: [first], next_cursor: 'first' });
+  };
+  const works = (call: FetchCall) => {
+    // The key `second` goes away at 500 ms, so only a stream that was open by then reports it.
+    const events = call.ms < 500 ? [hello(1), { id: 2, kind, key: 'second' }] : [hello(2)];
+    if (call.path.startsWith('/v1/watch')) return stream(call, events, 'stays');
+    if (call.path.startsWith('/v1/data')) return notFound();
+    return Response.json({ keys: call.path.includes('cursor=') ? [] : [first] });
+  };
+  answerAllWith((call) => (call.host === 'a:8080' ? stallsAfterOnePage(call) : works(call)));
+  await vi.advanceTimersByTimeAsync(60_000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual([`${kind} second`]);
+});
+
+test('watch reports a delete once, if both its node and another see it during a slow first listing', async () => {
+  const seen: string[] = [];
+  const abort = new AbortController();
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
+  const events = [hello(1), { id: 2, kind: 'deleted', key: 'k' }];
+  answerWith((call) => {
+    const { host, path, ms } = call;
+    if (host === 'a:8080' && ms > 1000) return unreached();
+    if (path.startsWith('/v1/watch'))
+      return ms > 1000 ? stream(call, [hello(3)], 'stays') : stream(call, events, 'breaks');
+    return path.startsWith('/v1/keys') ? later(200).then(() => Response.json({ keys: [] })) : notFound();
+  });
+  await vi.advanceTimersByTimeAsync(20_000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['deleted k']);
+  expect(paths().filter((path) => path.startsWith('b /v1/watch'))).toHaveLength(2);
+});
+
 test('watch fails over if a poll over a session times out', async () => {
   vi.useRealTimers();
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
