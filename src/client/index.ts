@@ -27,6 +27,10 @@ export type * from './types.js';
 /**
  * Creates a client for one or more nodes of a cluster. `nodes` defaults to the comma-separated URLs in `REPRAM_URL`, or
  * to `http://localhost:8080`. The client sends nothing until the first call. Closing it is optional.
+ *
+ * @example
+ * const repram = connect(['http://10.0.0.1:8080', 'http://10.0.0.2:8080']);
+ * await repram.put('greeting', 'hello', { ttl: '10m' });
  */
 export function connect(nodes?: string | readonly string[], options?: ConnectOptions): Repram {
   return createClient(nodes, options);

@@ -249,7 +249,18 @@ export interface Claim {
    * While the lock is held, a listener on this signal keeps the process alive.
    */
   readonly signal: AbortSignal;
-  /** Releases the lock. If no node responds, the lock becomes free when its TTL runs out. */
+
+  /**
+   * Releases the lock. If no node responds, the lock becomes free when its TTL runs out.
+   *
+   * @example
+   * const claim = await repram.claim('report');
+   * try {
+   *   await repram.put('report/status', 'running');
+   * } finally {
+   *   await claim.release();
+   * }
+   */
   release(): Promise<void>;
   /** Supports `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
@@ -300,9 +311,23 @@ export type ChangeWithValue =
 export interface Presence {
   /** The TTL that the node applied to the last write, in seconds. */
   readonly ttl: number;
-  /** Stops renewing the value, so that it expires. */
+
+  /**
+   * Stops renewing the value, so that it expires.
+   *
+   * @example
+   * const presence = await repram.keep('online/ada', 'idle');
+   * presence.stop();
+   */
   stop(): void;
-  /** Stops renewing the value and deletes it. Returns false if it is gone, or if a later write has replaced it. */
+
+  /**
+   * Stops renewing the value and deletes it. Returns false if it is gone, or if a later write has replaced it.
+   *
+   * @example
+   * const presence = await repram.keep('online/ada', 'idle');
+   * await presence.end();
+   */
   end(options?: CallOptions): Promise<boolean>;
   /** Supports `using`. */
   [Symbol.dispose](): void;
@@ -439,16 +464,39 @@ export interface Task extends TaskContent {
   readonly timeLimit: number | undefined;
   /** Aborts with `ClaimLost` if the lease is lost, the task is cancelled or out of time, or the client is closed. */
   readonly signal: AbortSignal;
+
   /**
    * Finishes the task. Returns false if the lease was lost. The result is encoded like a task. If it can't be saved, the
    * task is set aside and the call throws.
+   *
+   * @example
+   * const task = await queue.take();
+   * await task?.done({ sent: true });
    */
   done(result?: unknown, options?: CallOptions): Promise<boolean>;
-  /** Puts the task back, or sets it aside after its last attempt. Returns false if it was lost or has expired. */
+
+  /**
+   * Puts the task back, or sets it aside after its last attempt. Returns false if it was lost or has expired.
+   *
+   * @example
+   * await task.retry({ delay: '30s', error: 'the mail server is down' });
+   */
   retry(options?: RetryOptions): Promise<boolean>;
-  /** Like `retry`, but uses no attempt. */
+
+  /**
+   * Like `retry`, but uses no attempt.
+   *
+   * @example
+   * await task.postpone({ delay: '5m' });
+   */
   postpone(options?: PostponeOptions): Promise<boolean>;
-  /** Like `retry`, but sets the task aside at once. */
+
+  /**
+   * Like `retry`, but sets the task aside at once.
+   *
+   * @example
+   * await task.setAside('the address is invalid');
+   */
   setAside(error?: unknown, options?: CallOptions): Promise<boolean>;
 }
 
@@ -529,37 +577,127 @@ export interface QueueInfo extends QueueStats {
 /** Hands each task to one worker at a time, and at least once unless the task expires. */
 export interface Queue {
   readonly name: string;
-  /** Adds a task of up to 60 KiB. Strings and bytes are stored unchanged, and everything else as JSON. */
+
+  /**
+   * Adds a task of up to 60 KiB. Strings and bytes are stored unchanged, and everything else as JSON.
+   *
+   * @example
+   * const { id } = await queue.add({ to: 'ada@example.com' }, { delay: '10s' });
+   */
   add(value: unknown, options?: AddOptions): Promise<Added>;
-  /** Adds any number of tasks. It isn't atomic: if some fail, it throws `TasksNotAdded` with each task's result. */
+
+  /**
+   * Adds any number of tasks. It isn't atomic: if some fail, it throws `TasksNotAdded` with each task's result.
+   *
+   * @example
+   * await queue.addMany([{ value: 'a.png' }, { value: 'b.png', id: 'b' }]);
+   */
   addMany(tasks: Iterable<NewTask>, options?: AddManyOptions): Promise<Added[]>;
-  /** Returns a task's state at once, or `undefined` if there is no such task and no outcome is kept. */
+
+  /**
+   * Returns a task's state at once, or `undefined` if there is no such task and no outcome is kept.
+   *
+   * @example
+   * const status = await queue.get('invoice-7');
+   * console.log(status?.state);
+   */
   get(id: string, options?: CallOptions): Promise<TaskStatus | undefined>;
+
   /**
    * Waits for a task's outcome. Returns `undefined` if the task hasn't ended in time. Throws `Refused` with status 404
    * if there is no such task and no outcome is kept, so add the task with `resultTtl`.
+   *
+   * @example
+   * const { id } = await queue.add('a.png', { resultTtl: '10m' });
+   * const ended = await queue.wait(id);
+   * if (ended.state === 'done') console.log(ended.result.text());
    */
   wait(id: string, options?: TaskWaitOptions & { readonly for?: undefined }): Promise<EndedTask>;
+
+  /**
+   * Waits for a task's outcome, and returns `undefined` if the task hasn't ended within `for`.
+   *
+   * @example
+   * const ended = await queue.wait('invoice-7', { for: '30s' });
+   * console.log(ended?.state ?? 'not ended yet');
+   */
   wait(id: string, options: TaskWaitOptions): Promise<EndedTask | undefined>;
-  /** Removes a task in any state, and frees its id. Returns false if the queue has no such task. */
+
+  /**
+   * Removes a task in any state, and frees its id. Returns false if the queue has no such task.
+   *
+   * @example
+   * await queue.cancel('invoice-7');
+   */
   cancel(id: string, options?: CallOptions): Promise<boolean>;
-  /** Cancels all tasks, and returns their number. The number may be too low if a node fails meanwhile. */
+
+  /**
+   * Cancels all tasks, and returns their number. The number may be too low if a node fails meanwhile.
+   *
+   * @example
+   * const cancelled = await queue.clear();
+   */
   clear(options?: CallOptions): Promise<number>;
-  /** Takes the oldest waiting task. Returns `undefined` if none came within `wait`. */
+
+  /**
+   * Takes the oldest waiting task. Returns `undefined` if none came within `wait`.
+   *
+   * @example
+   * const task = await queue.take({ wait: '20s' });
+   * if (task !== undefined) {
+   *   console.log(task.text());
+   *   await task.done();
+   * }
+   */
   take(options?: TakeOptions): Promise<Task | undefined>;
+
   /**
    * Calls `fn` with each task until `signal` aborts or the client is closed. If `fn` returns, the task is done with
    * that result. If it throws, the task is retried. If the lease is lost, the worker moves on without `fn`.
+   *
+   * @example
+   * await queue.work((task) => task.text().toUpperCase(), { concurrency: 4 });
    */
   work(fn: (task: Task) => unknown, options?: WorkOptions): Promise<void>;
+
+  /**
+   * Counts the tasks in each state.
+   *
+   * @example
+   * const { waiting, running } = await queue.stats();
+   */
   stats(options?: CallOptions): Promise<QueueStats>;
-  /** Lists running, waiting, delayed and then set-aside tasks, each in the order in which they are due. */
+
+  /**
+   * Lists running, waiting, delayed and then set-aside tasks, each in the order in which they are due.
+   *
+   * @example
+   * for await (const task of queue.listTasks({ state: 'running' })) console.log(task.id, task.worker);
+   */
   listTasks(options?: ListTasksOptions): Listing<ListedTask>;
-  /** Puts a running task back, and gives it the attempt back. Returns false if that attempt isn't running. */
+
+  /**
+   * Puts a running task back, and gives it the attempt back. Returns false if that attempt isn't running.
+   *
+   * @example
+   * await queue.requeue('invoice-7');
+   */
   requeue(id: string, options?: RequeueOptions): Promise<boolean>;
-  /** Lists the tasks that have used all their attempts, oldest first. */
+
+  /**
+   * Lists the tasks that have used all their attempts, oldest first.
+   *
+   * @example
+   * for await (const task of queue.listSetAside()) console.log(task.id, task.error);
+   */
   listSetAside(options?: CallOptions): Listing<SetAsideTask>;
-  /** Puts a task back with fresh attempts and a new TTL. Returns false if it wasn't set aside. */
+
+  /**
+   * Puts a task back with fresh attempts and a new TTL. Returns false if it wasn't set aside.
+   *
+   * @example
+   * for (const { id } of await queue.listSetAside()) await queue.restore(id);
+   */
   restore(id: string, options?: RestoreOptions): Promise<boolean>;
 }
 
@@ -583,17 +721,32 @@ export interface Mirror
   readonly isCurrent: boolean;
   /** When the copy was last confirmed, by this machine's clock. `undefined` if it is current, or if there is no copy. */
   readonly outdatedSince: Date | undefined;
+
   /**
    * Waits for the first copy, or until it is clear that the keys don't fit. Throws if the node refuses the token, or
    * after the client's timeout. The mirror keeps trying in both cases.
+   *
+   * @example
+   * const mirror = repram.mirror('flags/');
+   * await mirror.ready();
    */
   ready(options?: CallOptions): Promise<void>;
+
   /**
    * Like the client's `watch`, but reports the changes of the copy, so it also runs offline. A slow loop gets only the
    * last change of each key.
+   *
+   * @example
+   * for await (const change of mirror.watch()) console.log(change.kind, change.key);
    */
   watch: Repram['watch'];
-  /** Drops the copy, ends its watches, and lets the process exit. Later reads throw `BadUsage`. */
+
+  /**
+   * Drops the copy, ends its watches, and lets the process exit. Later reads throw `BadUsage`.
+   *
+   * @example
+   * mirror.close();
+   */
   close(): void;
   /** Supports `using`. */
   [Symbol.dispose](): void;
@@ -604,19 +757,40 @@ export interface Repram {
   /**
    * Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
    * Throws `Unconfirmed` if no majority confirms the write.
+   *
+   * @example
+   * await repram.put('user/ada', { name: 'Ada' }, { ttl: '10m' });
    */
   put(key: string, value: unknown, options?: PlainPutOptions): Promise<Written>;
-  /** Like `put` for each key, in few requests. It isn't atomic: if some keys fail, it throws `KeysNotChanged`. */
+
+  /**
+   * Like `put` for each key, in few requests. It isn't atomic: if some keys fail, it throws `KeysNotChanged`.
+   *
+   * @example
+   * await repram.putMany({ 'color/sky': 'blue', 'color/grass': 'green' }, { ttl: '1h' });
+   */
   putMany(values: KeyValues, options?: PutManyOptions): Promise<Map<string, Written>>;
 
   /**
    * Writes a value only if the key doesn't exist, and returns `undefined` if it does. If several clients try at once,
    * only one succeeds. Like `replace` and `delete`, it is repeated safely if a node fails. It throws `OutcomeUnknown`
    * if the change may have been applied and no majority answers in time.
+   *
+   * @example
+   * const created = await repram.create('seat/12', 'ada', { ttl: '10m' });
+   * if (created === undefined) console.log('the seat is taken');
    */
   create(key: string, value: unknown, options?: CreateOptions): Promise<Decided | undefined>;
-  /** Writes a value only if the current version matches `etag`. Returns `undefined` if it doesn't. */
+
+  /**
+   * Writes a value only if the current version matches `etag`. Returns `undefined` if it doesn't.
+   *
+   * @example
+   * const entry = await repram.getEntry('seat/12');
+   * if (entry?.text() === 'ada') await repram.replace('seat/12', 'grace', { etag: entry, ttl: '10m' });
+   */
   replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined>;
+
   /**
    * Reads the key, passes its entry to `fn`, and writes the result unless another client wrote first. In that case it
    * starts over, so `fn` may run several times. The value keeps its expiry unless you pass `ttl`. Returns `undefined`
@@ -624,79 +798,238 @@ export interface Repram {
    *
    * A call takes effect at most once. It throws `Busy` if it wrote nothing within the client's timeout, and
    * `OutcomeUnknown` like `replace`.
+   *
+   * @example
+   * await repram.update('cart/ada', (entry) => [...(entry?.json<string[]>() ?? []), 'tea']);
    */
   update<T>(key: string, fn: Updater<T>, options?: UpdateOptions): Promise<Updated<T> | undefined>;
+
   /**
    * Deletes a value, optionally only if its version matches `etag`. Returns true if this call deleted it. If several
    * clients delete the same value, only one gets true.
+   *
+   * @example
+   * const wasDeleted = await repram.delete('user/ada');
    */
   delete(key: string, options?: DeleteOptions): Promise<boolean>;
-  /** Like `delete` for each key, in few requests. The map says which keys this call deleted. Throws like `putMany`. */
+
+  /**
+   * Like `delete` for each key, in few requests. The map says which keys this call deleted. Throws like `putMany`.
+   *
+   * @example
+   * await repram.deleteMany(['color/sky', 'color/grass']);
+   */
   deleteMany(keys: readonly string[], options?: DeleteManyOptions): Promise<Map<string, boolean>>;
 
   /**
    * Acquires an exclusive lock on a key and renews it until it is released or lost. Returns `undefined` if another
    * client still holds the lock after `wait`.
+   *
+   * @example
+   * const claim = await repram.claim('report');
+   * try {
+   *   await repram.put('report/status', 'running', { signal: claim.signal });
+   * } finally {
+   *   await claim.release();
+   * }
    */
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
+
+  /**
+   * Acquires an exclusive lock on a key, and returns `undefined` if another client still holds it after `wait`.
+   *
+   * @example
+   * const claim = await repram.claim('report', { wait: 0 });
+   * if (claim === undefined) console.log('another client has the lock');
+   * else await claim.release();
+   */
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
-  /** Lists the locks whose keys start with `prefix`, sorted by key. */
+
+  /**
+   * Lists the locks whose keys start with `prefix`, sorted by key.
+   *
+   * @example
+   * for await (const lock of repram.locks('jobs/')) console.log(lock.key, lock.holder);
+   */
   locks(prefix?: string, options?: KeysOptions): Listing<LockInfo>;
 
   /**
    * Adds to a whole number. A missing key counts as 0. A call counts at most once, even if a node fails, and throws
    * `OutcomeUnknown` like `create`. A client that encrypts can't count.
+   *
+   * @example
+   * const { counted } = await repram.increment('logins/ada', { limit: 5, initialTtl: '1m' });
+   * if (!counted) console.log('too many logins');
    */
   increment(key: string, options?: IncrementOptions): Promise<Count>;
-  /** Returns the queue with this name: up to 128 letters, digits and `_ . : -`. It sends no request. */
+
+  /**
+   * Returns the queue with this name: up to 128 letters, digits and `_ . : -`. It sends no request.
+   *
+   * @example
+   * const emails = repram.queue('emails', { maxAttempts: 3 });
+   * await emails.add({ to: 'ada@example.com' });
+   */
   queue(name: string, options?: QueueOptions): Queue;
-  /** Lists the queues that have tasks, sorted by name. */
+
+  /**
+   * Lists the queues that have tasks, sorted by name.
+   *
+   * @example
+   * for await (const { name, waiting } of repram.queues()) console.log(name, waiting);
+   */
   queues(options?: QueuesOptions): Listing<QueueInfo>;
 
-  /** Returns the value as a string, or `undefined` if the key doesn't exist. */
+  /**
+   * Returns the value as a string, or `undefined` if the key doesn't exist.
+   *
+   * @example
+   * const color = (await repram.get('color/sky')) ?? 'unknown';
+   */
   get(key: string, options?: ReadOptions): Promise<string | undefined>;
+
+  /**
+   * Returns the value parsed as JSON, or `undefined` if the key doesn't exist.
+   *
+   * @example
+   * const user = await repram.getJson<{ name: string }>('user/ada');
+   */
   getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined>;
+
+  /**
+   * Returns the value as bytes, or `undefined` if the key doesn't exist.
+   *
+   * @example
+   * const image = await repram.getBytes('avatar/ada');
+   */
   getBytes(key: string, options?: ReadOptions): Promise<Bytes | undefined>;
-  /** Returns the value with its TTL and version. */
+
+  /**
+   * Returns the value with its TTL and version.
+   *
+   * @example
+   * const entry = await repram.getEntry('user/ada');
+   * console.log(entry?.text(), entry?.expiresIn);
+   */
   getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined>;
-  /** Reads many keys with few requests. The map follows the order of `keys`, and lacks the keys that don't exist. */
+
+  /**
+   * Reads many keys with few requests. The map follows the order of `keys`, and lacks the keys that don't exist.
+   *
+   * @example
+   * const entries = await repram.getMany(['color/sky', 'color/grass']);
+   * console.log(entries.get('color/sky')?.text());
+   */
   getMany(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Entry>>;
-  /** Returns the size, TTL and version without downloading the value. */
+
+  /**
+   * Returns the size, TTL and version without downloading the value.
+   *
+   * @example
+   * const info = await repram.getInfo('avatar/ada');
+   * console.log(info?.size);
+   */
   getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined>;
+
+  /**
+   * Returns whether the key has a value.
+   *
+   * @example
+   * if (await repram.exists('online/ada')) console.log('Ada is online');
+   */
   exists(key: string, options?: ReadOptions): Promise<boolean>;
 
-  /** Resolves as soon as the key has a value. With `after`, waits for a different version. */
+  /**
+   * Resolves as soon as the key has a value. With `after`, waits for a different version.
+   *
+   * @example
+   * const reply = await repram.wait('reply/7');
+   * console.log(reply.text());
+   */
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;
+
+  /**
+   * Waits for a value, and returns `undefined` if none arrives within `for`.
+   *
+   * @example
+   * const reply = await repram.wait('reply/7', { for: '30s' });
+   * console.log(reply?.text() ?? 'no reply yet');
+   */
   wait(key: string, options: WaitOptions): Promise<Entry | undefined>;
 
   /**
    * Writes a value and keeps renewing it until you call `stop()` or the program exits. Renewals don't keep the process
    * alive. If `value` is a function, it is called for each write. The TTL defaults to 5 minutes.
+   *
+   * @example
+   * const presence = await repram.keep('online/ada', 'idle', { ttl: '15s' });
+   * // When Ada leaves:
+   * await presence.end();
    */
   keep(key: string, value: unknown, options?: KeepOptions): Promise<Presence>;
 
-  /** Lists the keys that start with `prefix`, in sorted order. */
+  /**
+   * Lists the keys that start with `prefix`, in sorted order.
+   *
+   * @example
+   * const keys = await repram.keys('user/');
+   */
   keys(prefix?: string, options?: KeysOptions): Listing<string>;
-  /** Like `keys`, but includes the size, TTL and version of each value. */
+
+  /**
+   * Like `keys`, but returns each value with its size, TTL and version.
+   *
+   * @example
+   * for await (const entry of repram.list('user/', { values: true })) console.log(entry.key, entry.json());
+   */
   list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
+
+  /**
+   * Like `keys`, but includes the size, TTL and version of each value.
+   *
+   * @example
+   * for await (const { key, expiresIn } of repram.list('user/')) console.log(key, expiresIn);
+   */
   list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
 
   /**
    * Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. Continues on
    * another node if one fails. `return()` ends it at once, even while it waits for a change.
+   *
+   * @example
+   * for await (const change of repram.watch('user/', { values: true })) {
+   *   if (change.kind === 'written') console.log(change.key, change.entry.text());
+   * }
    */
   watch(
     prefix: string,
     options: WatchOptions & { readonly values: true },
   ): AsyncGenerator<ChangeWithValue, void, undefined>;
+
+  /**
+   * Reports every write, expiry and delete under `prefix` at least once, and continues on another node if one fails.
+   *
+   * @example
+   * for await (const change of repram.watch('user/')) console.log(change.kind, change.key);
+   */
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
 
-  /** Starts keeping a local copy of the keys under `prefix`. Its reads see what this client has written or seen. */
+  /**
+   * Starts keeping a local copy of the keys under `prefix`. Its reads see what this client has written or seen.
+   *
+   * @example
+   * const flags = repram.mirror('flags/');
+   * await flags.ready();
+   * const theme = await flags.get('flags/theme');
+   */
   mirror(prefix?: string, options?: MirrorOptions): Mirror;
 
   /**
    * Ends watches, mirrors, `work` and `keep`, waits for pending writes, releases locks and tasks, and closes the sessions.
    * Pending `wait`, `claim` and `take` calls, and all later calls, throw `BadUsage`. Calling it again is harmless.
+   *
+   * @example
+   * await repram.close();
    */
   close(): Promise<void>;
   /** Supports `await using`. */

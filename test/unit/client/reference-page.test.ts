@@ -6,6 +6,8 @@ import * as client from '../../../src/client/index.js';
 
 const PAGE = readFileSync('docs/reference/client.md', 'utf8');
 
+const TYPES = readFileSync('src/client/types.ts', 'utf8');
+
 const COMPILER = 'node_modules/typescript/bin/tsc';
 const CONFIG = {
   extends: '../../tsconfig.base.json',
@@ -72,6 +74,22 @@ test('each call has a signature, a promise, its errors and one example', () => {
   }
 });
 
+/** Returns the code of each `@example`, which is the last tag of its comment. */
+function examplesIn(source: string): string[] {
+  return findAll(source, /\* @example\n(.*?)\*\//gs).map((lines) => lines.replace(/^ *\* ?/gm, ''));
+}
+
+test.each(['Repram', 'Claim', 'Presence', 'Queue', 'Task', 'Mirror'])(
+  'each method of %s shows its use in the editor',
+  (name) => {
+    const [body = ''] = findAll(TYPES, new RegExp(`^export interface ${name}\\b(.*?)^}`, 'gms'));
+    const methods = [...body.matchAll(/(\/\*\*(?:(?!\*\/).)*\*\/\n)?^ {2}(\w+)[(<]/gms)];
+    const lacking = methods.filter(([, comment = '', method]) => !examplesIn(comment).join().includes(`.${method}`));
+    expect(methods.length).toBeGreaterThan(0);
+    expect(lacking.map(([, , method]) => method)).toEqual([]);
+  },
+);
+
 test('the errors and codes that the calls name exist', () => {
   const errors = findAll(PAGE, /^\*\*Errors:\*\*(.*?)\n\n/gms).join();
   expect(findAll(errors, /`([A-Z]\w+)`/g).filter((name) => !(name in client))).toEqual([]);
@@ -79,7 +97,7 @@ test('the errors and codes that the calls name exist', () => {
 });
 
 test('the calls, signatures, fields and examples match the exported types', () => {
-  const types = findAll(readFileSync('src/client/types.ts', 'utf8'), /^export (?:type|interface) (\w+)/gm);
+  const types = findAll(TYPES, /^export (?:type|interface) (\w+)/gm);
   const program = `
     import * as client from '../../src/client/index.js';
     import type { ${types.join()} } from '../../src/client/index.js';
@@ -89,7 +107,11 @@ test('the calls, signatures, fields and examples match the exported types', () =
     declare const repram: Repram, mirror: Mirror, claim: Claim, queue: Queue, task: Task;
     const { connect, createSecret } = client;
     ${[...signatureChecks(), ...fieldChecks()].join('\n')}
-    ${CALLS.map(({ text }) => `{ ${blockIn(text, 'js')} }`).join('\n')}`;
+    ${CALLS.map(({ text }) => `{ ${blockIn(text, 'js')} }`).join('\n')}
+    ${[TYPES, readFileSync('src/client/index.ts', 'utf8')]
+      .flatMap(examplesIn)
+      .map((code) => `{ ${code} }`)
+      .join('\n')}`;
 
   mkdirSync('build', { recursive: true });
   const folder = mkdtempSync(join('build', 'reference-'));
