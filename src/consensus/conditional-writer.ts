@@ -32,7 +32,7 @@ import type { ChangeReceipt } from './deciding/receipts.js';
 import type { ListAdopter } from './list/list-adopter.js';
 import type { ListChanger } from './list/list-changer.js';
 import { BEGIN_ADVICE, blockedText, leasesBlockedText, waitText } from './memory/blocks.js';
-import type { RegisterTable } from './memory/register-table.js';
+import type { UnsharedValues } from './memory/unshared-values.js';
 
 const UNSAVED = 'too few voters can write to their data directories; see their logs';
 const DATA_ADVICE = 'if the key is not a lock, hold=false (--no-hold) skips the wait';
@@ -64,7 +64,7 @@ interface ConditionalParts {
   readonly adopter: Pick<ListAdopter, 'blocked'>;
   readonly changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly decider: Decider;
-  readonly registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>;
+  readonly unshared: Pick<UnsharedValues, 'largeBytes' | 'keys'>;
 }
 
 /** A finished proposal. */
@@ -120,7 +120,7 @@ export class ConditionalWriter {
 
   /** A voter keeps a value until it reaches its store, even after its write has been answered or has timed out. */
   get isBacklogged(): boolean {
-    return this.#parts.registers.unsharedBytes() > this.#maxUnsharedBytes;
+    return this.#parts.unshared.largeBytes() > this.#maxUnsharedBytes;
   }
 
   /** Returns the voters' newest state of a key, for a quorum read. Never rejects. */
@@ -138,7 +138,7 @@ export class ConditionalWriter {
 
   /** Finishes this voter's open votes on the selected keys, so that their values reach the store. Never rejects. */
   async finishVotes(isSelected: (key: string) => boolean): Promise<void> {
-    const keys = this.#parts.registers.unsharedKeys(isSelected);
+    const keys = this.#parts.unshared.keys(isSelected);
     await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
   }
 
@@ -176,8 +176,7 @@ export class ConditionalWriter {
     if (!this.#parts.changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
-    const leftSeconds = held && Math.max(1, Math.floor((held.expiresAtMs - this.#ports.clock.nowMs()) / 1000));
-    const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? leftSeconds : value?.ttlSeconds;
+    const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? held && this.#secondsLeft(held) : value?.ttlSeconds;
     const isMet = (present: Present): boolean => this.#holds(condition, present) && !(keepsExpiry && !present);
     const seemsMet = isMet(held);
     const next: NewValue | undefined = value && {
@@ -207,6 +206,10 @@ export class ConditionalWriter {
     const receipt = requestId && verdict.kind === 'kept' ? verdict.receipts.changeOf(requestId, hash) : undefined;
     if (verdict.kind === 'kept' && receipt !== undefined) return this.#repeated(key, value, receipt, verdict.present);
     return this.#outcomeOf(key, verdict, condition, value === undefined);
+  }
+
+  #secondsLeft({ expiresAtMs }: Entry): number {
+    return Math.max(1, Math.floor((expiresAtMs - this.#ports.clock.nowMs()) / 1000));
   }
 
   /** Returns the result of an earlier attempt. */

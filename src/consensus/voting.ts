@@ -14,8 +14,8 @@ import { ListChanger } from './list/list-changer.js';
 import type { KeyHash } from './memory/blocks.js';
 import { ClaimsMemory } from './memory/claims-memory.js';
 import type { ClaimsFile } from './memory/claims-record.js';
-import { deletesValue } from './memory/register-table.js';
 import { Registers } from './memory/registers.js';
+import { deletesValue } from './memory/unshared-values.js';
 
 /** The memory that a running recall takes besides its value. */
 const RECALL_BYTES = 8192;
@@ -51,7 +51,7 @@ export class Voting {
   /** Leaves out tasks, which clients can't list. */
   readonly openVotes: OpenVotes = (isSelected, listed) => {
     const { table } = this.registers;
-    const unshared = table.unsharedKeys((key) => isSelected(key) && !isReservedKey(key));
+    const unshared = table.unshared.keys((key) => isSelected(key) && !isReservedKey(key));
     const fenced = (listed ?? table.lockedKeys().filter(isSelected)).filter((key) => table.storesDataUnderFence(key));
     return [...new Set([...unshared, ...fenced])];
   };
@@ -82,9 +82,9 @@ export class Voting {
     this.decider = new Decider(proposing, peers.self, this.polls, options.timeoutMs, (entry, vote) =>
       this.#share(entry, vote),
     );
-    this.adopter.acceptor.onCommitted = (entry) => table.moveToStore(entry, () => this.replicas?.keep(entry));
+    this.adopter.acceptor.onCommitted = (entry) => table.unshared.moveToStore(entry, () => this.replicas?.keep(entry));
     const { adopter, changer, decider } = this;
-    this.writer = new ConditionalWriter(ports, options, { adopter, changer, decider, registers: table });
+    this.writer = new ConditionalWriter(ports, options, { adopter, changer, decider, unshared: table.unshared });
   }
 
   /**
@@ -111,7 +111,7 @@ export class Voting {
   #share(entry: Entry, vote: WonVote | undefined): Promise<unknown> | undefined {
     const { replicas } = this;
     if (replicas === undefined) return undefined;
-    const message = this.registers.table.moveToStore(entry, () => replicas.keep(entry));
+    const message = this.registers.table.unshared.moveToStore(entry, () => replicas.keep(entry));
     if (this.adopter.list?.voters.length === 1) return replicas.spread(message);
     const resend = (missed: string): void => replicas.announce(message, (id) => id === missed);
     const told = vote ? this.polls.commit(vote.step, vote.holders, resend) : [];

@@ -17,8 +17,8 @@ type Refusal = 'full' | 'share' | undefined;
 
 export interface AdmittingStore extends Pick<Store, 'get'> {
   /** Like `Store.admitsFrom`, but says why a write is refused. */
-  refusalOf(address: string, key: string, valueBytes: number): Refusal;
-  refusalBeside(address: string, bytes: number): Refusal;
+  lackOfRoomFor(address: string, key: string, valueBytes: number): Refusal;
+  lackOfRoomBeside(address: string, bytes: number): Refusal;
   chargeBeside(address: string, bytes: number): void;
 }
 
@@ -51,7 +51,7 @@ export class Admission {
   /** Runs a call if the store admits what it would add. A refused `retry` runs without its message, as on a full node. */
   async admit(address: string, call: JobCall, run: (call: JobCall) => Promise<JobOutcome>): Promise<JobOutcome> {
     if (call.kind === 'list') return this.#admitList(address, call, run);
-    const refusal = this.#refusalOf(address, call);
+    const refusal = this.#chargeOrRefuse(address, call);
     if (refusal === undefined) return this.#settled(address, call, await run(call));
     return call.kind === 'retry' ? run({ ...call, data: undefined }) : refused(refusal);
   }
@@ -61,7 +61,7 @@ export class Admission {
     list: CallOf<'list'>,
     run: (call: JobCall) => Promise<JobOutcome>,
   ): Promise<JobOutcome> {
-    const refusals = list.calls.map((call) => this.#refusalOf(address, call));
+    const refusals = list.calls.map((call) => this.#chargeOrRefuse(address, call));
     const calls = list.calls.filter((_, at) => refusals[at] === undefined);
     const outcome = calls.length > 0 ? await run({ ...list, calls }) : undefined;
     const results = calls.map((call, at) =>
@@ -76,18 +76,18 @@ export class Admission {
   }
 
   /** Charges the address at once, so that a burst of calls can't pass its share. */
-  #refusalOf(address: string, call: JobCall): Refusal {
+  #chargeOrRefuse(address: string, call: JobCall): Refusal {
     if (call.kind === 'increment') {
       // An existing counter grows by a few digits at most, and adding 0 creates none.
       const isNew = this.#store.get(call.key) === undefined && call.steps.some(({ by }) => by !== 0);
-      return isNew ? this.#store.refusalOf(address, call.key, 1) : undefined;
+      return isNew ? this.#store.lackOfRoomFor(address, call.key, 1) : undefined;
     }
     if (!isGrowing(call)) return undefined;
     const { queue, id } = call;
     const bytes = growthOf(call, this.#logs.get(queue)?.ledger.get(id));
     if (bytes <= 0) return undefined;
     const startsLog = !(this.#logs.get(queue)?.head || this.#charges.has(nameOf({ queue, id: WHOLE_LOG })));
-    const refusal = this.#store.refusalBeside(address, bytes + (startsLog ? EMPTY_LOG_BYTES : 0));
+    const refusal = this.#store.lackOfRoomBeside(address, bytes + (startsLog ? EMPTY_LOG_BYTES : 0));
     if (refusal !== undefined) return refusal;
     const pendingMs = this.#clock.monotonicMs() + PENDING_MS;
     if (startsLog) this.#set({ queue, id: WHOLE_LOG, address, bytes: EMPTY_LOG_BYTES, pendingMs });

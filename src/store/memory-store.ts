@@ -194,11 +194,11 @@ export class MemoryStore implements Store {
   }
 
   admitsFrom(address: string, key: string, valueBytes: number): boolean {
-    return this.refusalOf(address, key, valueBytes) === undefined;
+    return this.lackOfRoomFor(address, key, valueBytes) === undefined;
   }
 
   /** Like `admitsFrom`, but says why a write is refused. An admitted write is charged to the address once it is stored. */
-  refusalOf(address: string, key: string, valueBytes: number): 'full' | 'share' | undefined {
+  lackOfRoomFor(address: string, key: string, valueBytes: number): 'full' | 'share' | undefined {
     if (!this.hasRoomForNew(key, valueBytes)) return 'full';
     if (!this.hasFairShare) return undefined;
     const nowMs = this.#clock.nowMs();
@@ -214,8 +214,8 @@ export class MemoryStore implements Store {
     return 'share';
   }
 
-  /** Like `refusalOf`, for bytes that get no key of their own. The caller charges them with `chargeBeside`. */
-  refusalBeside(address: string, bytes: number): 'full' | 'share' | undefined {
+  /** Like `lackOfRoomFor`, for bytes that get no key of their own. The caller charges them with `chargeBeside`. */
+  lackOfRoomBeside(address: string, bytes: number): 'full' | 'share' | undefined {
     if (!this.admitsBeside(bytes, 'new')) return 'full';
     if (!this.hasFairShare || this.#isWithinShare(address, undefined, bytes, bytes)) return undefined;
     this.#counters.repram_store_rejected_share_total.inc();
@@ -487,7 +487,7 @@ export class MemoryStore implements Store {
 
   #add(entry: Entry, isMarker = false): number {
     const slot = this.#slots.add(entry, isMarker);
-    this.#list(slot, entry.key, 'none');
+    this.#relist(slot, entry.key, 'none');
     this.#link(slot, entry.key);
     return slot;
   }
@@ -500,7 +500,7 @@ export class MemoryStore implements Store {
     this.#unlink(slot, entry.key);
     this.#slots.replace(slot, entry);
     this.#slots.extend(slot, formerEndMs);
-    this.#list(slot, entry.key, listing);
+    this.#relist(slot, entry.key, listing);
     this.#link(slot, entry.key);
     if (!(wasDeleted && this.#slots.isDeletion(slot))) this.#tellStored(slot, entry.key);
     return true;
@@ -533,8 +533,7 @@ export class MemoryStore implements Store {
     const key = this.#slots.keyOf(slot);
     const isValue = this.#slots.isValue(slot);
     this.#onRelease?.(this.#slots.peekAt(slot, key));
-    if (isValue) this.#keys.delete(key, slot);
-    if (this.#listingOf(slot) === 'lock') this.#locks.delete(key, slot);
+    this.#relist(slot, key, this.#listingOf(slot), 'none');
     this.#unlink(slot, key);
     this.#shares.release(slot);
     this.#slots.remove(slot);
@@ -548,9 +547,8 @@ export class MemoryStore implements Store {
     return this.#slots.isLock(slot) ? 'lock' : 'value';
   }
 
-  /** @param former how the slot has been listed so far */
-  #list(slot: number, key: string, former: Listing): void {
-    const listing = this.#listingOf(slot);
+  /** Moves a slot from its former listing to another. */
+  #relist(slot: number, key: string, former: Listing, listing = this.#listingOf(slot)): void {
     if (listing === former) return;
     if (former === 'none') this.#keys.add(key, slot);
     if (listing === 'none') this.#keys.delete(key, slot);

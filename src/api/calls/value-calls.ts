@@ -141,7 +141,7 @@ export const VALUE_CALLS = {
       // An earlier attempt may have had its turn, and won.
       if (condition?.isInLine && !isRepeat(requestId) && jobs.turns.mustWait(key, value))
         return Promise.resolve(OTHERS_WAIT);
-      const refusal = store.hasFairShare ? store.refusalOf(address, key, value.byteLength) : undefined;
+      const refusal = store.hasFairShare ? store.lackOfRoomFor(address, key, value.byteLength) : undefined;
       if (refusal !== undefined) return Promise.resolve(NO_ROOM[refusal]);
       if (condition !== undefined || ttl === KEEP_TTL) {
         const outcome = cluster.calls.writeIf(key, value, ttl, condition ?? {}, deadline?.untilMs, requestId);
@@ -166,7 +166,7 @@ export const VALUE_CALLS = {
     run: async ({ cluster, jobs, store }, { key, condition, attempt: { deadline, requestId }, address }) => {
       let refusal: keyof typeof NO_ROOM | undefined;
       const admitsDeletion = (): boolean => {
-        refusal = store.hasFairShare ? store.refusalOf(address, key, 0) : undefined;
+        refusal = store.hasFairShare ? store.lackOfRoomFor(address, key, 0) : undefined;
         return refusal === undefined;
       };
       const outcome = await cluster.calls.delete(key, condition, deadline?.untilMs, requestId, admitsDeletion);

@@ -13,10 +13,20 @@ import type { Self } from '../../gossip/peers/self.js';
 import { backoffMs } from '../../ports/backoff.js';
 import type { KeyVersion } from '../../wire/requests.js';
 import { lookAt } from '../../wire/votes.js';
-import { hasReplacedLock, hasUnsettledValue, type KeyState, lineageOf, stateOf } from './key-state.js';
+import { attempt } from './attempt.js';
+import {
+  expiresBetween,
+  hasExpired,
+  hasReplacedLock,
+  hasUnsettledValue,
+  type KeyState,
+  lineageOf,
+  stateOf,
+} from './key-state.js';
+import { offer } from './offer.js';
 import type { Polls } from './polls.js';
 import { needsVote, type Proposal, type ProposalResult, type WonVote } from './proposal.js';
-import { type DeciderPorts, expiresBetween, hasExpired, ProposalState, presentOf } from './proposal-state.js';
+import { type DeciderPorts, ProposalState, presentOf } from './proposal-state.js';
 import { Receipts } from './receipts.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */
@@ -68,20 +78,20 @@ export class Decider {
     const pauseMs = this.#pauseBefore(key, proposal);
     if (pauseMs > 0) await clock.sleep(pauseMs);
     if (clock.isPast(proposal.untilMs)) return { kind: 'late' };
-    const attempt = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
+    const state = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
     const { list } = this.#polls;
-    let shortcut = isLikelyKept ? this.keepWithoutVote(key, proposal) : attempt.offer();
+    let shortcut = isLikelyKept ? this.keepWithoutVote(key, proposal) : offer(state);
     for (let attempts = 0; !proposal.endsWithList || this.#polls.list === list; attempts++) {
       const startMs = clock.monotonicMs();
-      const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
-      if (typeof verdict === 'object') return this.#told(attempt, verdict);
+      const verdict = (shortcut && (await shortcut)) ?? (await attempt(state));
+      if (typeof verdict === 'object') return this.#told(state, verdict);
       const nowMs = clock.monotonicMs();
-      if (attempt.isOutOfTime(deadlineMs - nowMs)) return attempt.giveUp(verdict);
-      if (verdict !== 'at-once') await this.#pause(attempt, attempts, verdict === 'refused', nowMs - startMs);
-      shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, attempt) : undefined;
+      if (state.isOutOfTime(deadlineMs - nowMs)) return state.giveUp(verdict);
+      if (verdict !== 'at-once') await this.#pause(state, attempts, verdict === 'refused', nowMs - startMs);
+      shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, state) : undefined;
     }
-    return attempt.giveUp();
+    return state.giveUp();
   }
 
   /** Slows down the votes that need a new register, while the voters are short of memory for them. */
@@ -93,30 +103,30 @@ export class Decider {
   }
 
   /** @param tookMs the duration of the attempt. If it was refused, its rival needs about as long to finish */
-  async #pause(attempt: ProposalState, attempts: number, isRefused: boolean, tookMs: number): Promise<void> {
+  async #pause(state: ProposalState, attempts: number, isRefused: boolean, tookMs: number): Promise<void> {
     const { rng, clock } = this.#ports;
-    const { valueBytes, isOpen } = attempt;
+    const { valueBytes, mayTakeEffect } = state;
     // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
-    const pauseMs = backoffMs(rng, isRefused && isOpen ? 0 : attempts, PAUSE);
+    const pauseMs = backoffMs(rng, isRefused && mayTakeEffect ? 0 : attempts, PAUSE);
     const maxRivalMs = Math.max(MAX_RIVAL_MS, MAX_RIVAL_ROUND_TRIPS * this.#polls.roundTripMs);
     const rivalMs = isRefused ? Math.min(tookMs, maxRivalMs) * (0.5 + 1.5 * rng.next()) : 0;
     const endMs = clock.monotonicMs() + Math.max(pauseMs, rivalMs) + Math.floor(valueBytes / PAUSE_BYTES_PER_MS);
     // A look disturbs nobody, so a distant proposer uses its long pause to find out whether its attempt has won.
-    while (attempt.isOpen && isRefused && endMs - clock.monotonicMs() > PAUSE.capMs) {
-      const [own] = await Promise.all([attempt.lookForOwn(), clock.sleep(PAUSE.capMs)]);
+    while (state.mayTakeEffect && isRefused && endMs - clock.monotonicMs() > PAUSE.capMs) {
+      const [own] = await Promise.all([state.lookForOwn(), clock.sleep(PAUSE.capMs)]);
       if (own !== undefined) return;
     }
     await clock.sleep(Math.max(0, endMs - clock.monotonicMs()));
   }
 
   /** Tries to end a proposal that was refused, without competing for the key again. */
-  async #afterLoss(key: string, proposal: Proposal, attempt: ProposalState): Promise<ProposalResult | undefined> {
-    const changed = attempt.isOpen ? await attempt.lookForOwn() : undefined;
+  async #afterLoss(key: string, proposal: Proposal, state: ProposalState): Promise<ProposalResult | undefined> {
+    const changed = state.mayTakeEffect ? await state.lookForOwn() : undefined;
     if (changed !== undefined) return changed;
     // Busy voters mean that there was no race, so another proposer would do no better.
-    if (!attempt.isBusy && proposal.onRefused?.(attempt.isOpen) === 'give-up')
-      return { kind: attempt.isOpen ? 'unknown' : 'late' };
-    return attempt.isOpen ? undefined : this.keepWithoutVote(key, proposal.afterLoss ?? proposal);
+    if (!state.isBusy && proposal.onRefused?.(state.mayTakeEffect) === 'give-up')
+      return { kind: state.mayTakeEffect ? 'unknown' : 'late' };
+    return state.mayTakeEffect ? undefined : this.keepWithoutVote(key, proposal.afterLoss ?? proposal);
   }
 
   #told({ finished, won }: ProposalState, verdict: ProposalResult): ProposalResult | Promise<ProposalResult> {

@@ -1,4 +1,4 @@
-import { compareVersions, type Version } from '../../basics/version.js';
+import { compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import {
   type Decided,
   INHERITED_MARK,
@@ -66,6 +66,18 @@ export function hasReplacedLock({ decided, newest }: KeyState, nowMs: number): b
 /** Whether the key has a value that must not be reported without a vote, because a lock may still replace it. */
 export function hasUnsettledValue({ newest, isUnsettled }: KeyState, nowMs: number): boolean {
   return isUnsettled === true && newest !== undefined && isLive(newest, nowMs);
+}
+
+/**
+ * If a value expires while the voters answer, the key may never have been empty. A plain write may have replaced the
+ * value after the first answers, so the voters must be asked again.
+ */
+export function expiresBetween(newest: Decided | undefined, askedMs: number, nowMs: number): newest is Decided {
+  return newest !== undefined && isLive(newest, askedMs) && !isLive(newest, nowMs);
+}
+
+export function hasExpired(decided: Decided | undefined, nowMs: number): boolean {
+  return decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
 }
 
 /** On an open network, a node may cut its copy short to the roots' TTL limit. That must not end the value for all. */

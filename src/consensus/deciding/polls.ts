@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../basics/entry.js';
 import { majorityOf } from '../../basics/majority.js';
 import { compareVersions } from '../../basics/version.js';
 import { isAvailable } from '../../gossip/peers/member.js';
@@ -199,7 +200,7 @@ class Poll implements Asking {
 
   /** A busy voter names the step's own ballot. So does a voter that waits for a TTL limit, but it asks for no pause. */
   #addRefusal({ pauseMs }: VoterLink, promised: Ballot): void {
-    if (this.#promised === undefined || compareVersions(promised, this.#promised) > 0) this.#promised = promised;
+    this.#promised = higher(this.#promised, promised);
     this.#refusals++;
     if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
@@ -238,6 +239,10 @@ class Poll implements Asking {
     this.#settle = undefined;
     settle?.(outcome);
   }
+}
+
+function higher(known: Ballot | undefined, ballot: Ballot): Ballot {
+  return known !== undefined && compareVersions(known, ballot) >= 0 ? known : ballot;
 }
 
 /**
@@ -439,8 +444,6 @@ export class Polls {
     return this.#links;
   }
 }
-
-const NO_BYTES = new Uint8Array(0);
 
 function acceptOf({ key, ballot, decided, keepsExpiry, fenceMs }: VoteStep): VoteStep {
   return { kind: 'accept', key, ballot, decided, keepsExpiry, fenceMs };

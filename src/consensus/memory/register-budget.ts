@@ -79,7 +79,7 @@ export class RegisterBudget {
     this.update(register);
   }
 
-  /** Called when the register's decision or fence has changed. A large value has another budget: see `unsharedBytes`. */
+  /** Called when the register's decision or fence has changed. A large value has another budget: see `largeBytes`. */
   update(register: Counted): void {
     const { key, decided } = register;
     const size = decided?.bytes?.byteLength ?? (decided && this.#addsDeletion(key, decided) ? 0 : undefined);

@@ -1,12 +1,10 @@
 import { BTree } from '../../basics/btree.js';
-import { type Entry, ownedBytes } from '../../basics/entry.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
-import { compareReadings, compareVersions, isDeletion, isLock, type Version } from '../../basics/version.js';
+import { compareReadings, compareVersions, isLock } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { Timer } from '../../ports/ports.js';
 import type { Store } from '../../ports/store.js';
-import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { KeyVersion } from '../../wire/requests.js';
 import {
   type Ballot,
@@ -17,54 +15,21 @@ import {
   type RegisterPage,
   type RegisterRecord,
   type VoteStep,
-  withBytes,
   withReceipts,
 } from '../../wire/votes.js';
-import { type Counted, RegisterBudget, VERSION_BYTES } from './register-budget.js';
+import { emptyRegister, type Fencing, type Register, sizeOf } from './register.js';
+import { RegisterBudget, VERSION_BYTES } from './register-budget.js';
 import { holdOutlasts } from './replaced-locks.js';
 import { REMEMBERED_MS, Retention } from './retention.js';
+import { UnsharedValues } from './unshared-values.js';
 
 /** Interval between sweeps for keys that can be forgotten. It is shorter while proposers have to pause. */
 const FORGET_MS = 5000;
 const HURRIED_FORGET_MS = 500;
 /** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
 const SWEEP_SLICE = 1000;
-/** How long an accepted value may take to reach the store before `onUnshared` is called. */
-const SHARED_MS = 1000;
 /** Limits on the records and value bytes in one reply to a new voter. */
 const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
-
-const CHECKED_COPY = -1;
-
-export interface Register extends Counted {
-  /** The monotonic time at which this voter added the register, or last learned it from another voter. */
-  addedMs: number;
-  /** Sequence number of the last accept or fence, from a counter shared by all registers. 0 before the first. */
-  serial: number;
-  promised: Ballot;
-  /** The highest version that a proposer has assigned to the key, or may still assign. */
-  highest: Version;
-  accepted: Ballot | undefined;
-  /**
-   * The number of lists so far when this voter accepted the value. 0 if it copied the value as a new voter, and
-   * `CHECKED_COPY` once it knows that such a lock hadn't ended. Only `counted-locks` needs that difference.
-   */
-  acceptedUnder: number;
-  decided: Decided | undefined;
-  /** Monotonic time of the last refused `prepare` or `accept`. */
-  contestedMs: number | undefined;
-  /** The longest TTL that a proposal may have had when this register accepted a value. */
-  longestSeconds: number;
-  /** Monotonic time of the last step. */
-  steppedMs: number;
-  untilMs: number;
-  /** 0 if the key has never been fenced. */
-  fenceMs: number;
-  /** No lock that this voter has heard of has a higher ballot. Unset once a later decision has outranked them all. */
-  lockBallot: Ballot | undefined;
-  /** Set while the accepted value isn't in the store: the monotonic time of the accept or of the last report. */
-  unsharedMs: number | undefined;
-}
 
 export type RegisterPorts = Pick<ClusterPorts, 'clock' | 'store' | 'metrics' | 'budgets' | 'assertions'>;
 
@@ -83,14 +48,17 @@ export interface RegisterOptions {
 }
 
 /**
- * Holds a voter's registers within their budget. It drops a value once the store has it, and forgets a key when
- * `Retention` allows that. The key's promise then becomes the `floor` for all unknown keys, so forgetting never breaks
- * a promise. The rules for voting are in `Registers`.
+ * Holds a voter's registers within their budget. `register.ts` shows the stages of one register, and `Registers` has
+ * the rules for voting.
+ *
+ * A sweep forgets a key when `Retention` allows that. The key's promise then becomes the `floor` for all unknown keys,
+ * so forgetting never breaks a promise.
  */
 export class RegisterTable {
   /** The latest cluster time at which this voter or a previous voter may have lost decisions and their receipts. */
   lossMs = 0;
   readonly budget: RegisterBudget;
+  readonly unshared: UnsharedValues;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #retention: Retention;
@@ -101,16 +69,11 @@ export class RegisterTable {
   readonly #changes = new BTree<number, Register>(undefined, (a, b) => a - b);
   #serials = 1;
   #floor: Ballot = LOWEST;
-  /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
-  #unshared: Register[] = [];
-  /** The unshared registers that hold a large value. */
-  readonly #large = new Set<Register>();
   /** The registers that have had a `lockBallot`. `lockedKeys` drops those that no longer have one. */
   readonly #locked = new Set<Register>();
   #forgetting: Timer | undefined;
   /** The position of a sweep that has yielded. */
   #sweep: Iterator<Register, undefined> | undefined;
-  #sharing: Timer | undefined;
 
   constructor(ports: RegisterPorts, options: RegisterOptions) {
     this.#options = options;
@@ -119,6 +82,13 @@ export class RegisterTable {
     this.#store = ports.store;
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
     this.budget = new RegisterBudget(ports);
+    this.unshared = new UnsharedValues({
+      clock: ports.clock,
+      store: ports.store,
+      budget: this.budget,
+      registerOf: (key) => this.get(key),
+      onOverdue: (key, valueBytes) => options.onUnshared?.(key, valueBytes),
+    });
   }
 
   /** The ballot that is promised for every key without a register. */
@@ -139,21 +109,18 @@ export class RegisterTable {
     for (const register of this.#changes.values()) if (!this.isReplaced(register)) yield register;
   }
 
-  /** Returns the keys whose accepted value hasn't reached the store. */
-  unsharedKeys(isSelected: (key: string) => boolean): readonly string[] {
-    return this.#unshared.filter((each) => isSelected(each.key) && this.#isOpen(each)).map(({ key }) => key);
+  fencingOf(key: string): Fencing {
+    const register = this.#registers.get(key);
+    if (register === undefined || !this.#retention.isFenced(register)) return 'open';
+    return register.lockBallot === undefined ? 'outranked' : 'may-be-locked';
   }
 
-  /** Whether a lock may have been proposed for the key, and may not have expired. A release doesn't end the fence. */
   isFenced(key: string): boolean {
-    const register = this.#registers.get(key);
-    return register !== undefined && this.#retention.isFenced(register);
+    return this.fencingOf(key) !== 'open';
   }
 
-  /** Whether a lock may be in force, or may still be restored. Plain writes and reads of the key then need a vote. */
   mayBeLocked(key: string): boolean {
-    const register = this.#registers.get(key);
-    return register?.lockBallot !== undefined && this.#retention.isFenced(register);
+    return this.fencingOf(key) === 'may-be-locked';
   }
 
   /** Returns at least every key for which `mayBeLocked` holds. */
@@ -194,28 +161,6 @@ export class RegisterTable {
     return this.#registers.size;
   }
 
-  /** Returns the total size of the large values that were accepted but haven't reached the store. */
-  unsharedBytes(): number {
-    this.#dropShared();
-    let bytes = 0;
-    for (const { decided } of this.#large) bytes += sizeOf(decided);
-    return bytes;
-  }
-
-  /**
-   * Runs `store`, which stores a decision. If the store is full, it tries again without counting the registers. The
-   * value is in memory anyway, and a burst of votes could otherwise fill a node with values that nobody can read.
-   */
-  moveToStore<T>({ key, version }: Entry, store: () => T): T {
-    const result = store();
-    const register = this.#registers.get(key);
-    if (register?.decided === undefined || compareVersions(register.decided.version, version) !== 0) return result;
-    if (register.decided.bytes === undefined && register.reservedBytes === 0) return result;
-    if (!this.#isShared(register)) this.budget.uncounted(store);
-    if (this.#isShared(register)) this.#dropValue(register);
-    return result;
-  }
-
   /**
    * Returns a page of the records changed after serial `from`, oldest change first, for a new voter. `next` is the
    * position to resume from, and `isLast` is true if there are currently no more.
@@ -238,13 +183,6 @@ export class RegisterTable {
       bytes += decided?.receipts?.length ?? 0;
     }
     return { records, next, isLast: true, floor: this.floor, lossMs };
-  }
-
-  /** Whether the store has had no room for the deletions of values that this voter accepted long ago. */
-  hasUnstoredDeletions(ageMs: number): boolean {
-    const isOld = ({ key, decided }: Register): boolean =>
-      !!decided && deletesValue(key, decided.version) && this.#clock.sinceMs(decided.version.ms) > ageMs;
-    return this.#unshared.some((register) => isOld(register) && this.#isOpen(register));
   }
 
   hasVoteBefore({ key, version }: KeyVersion): boolean {
@@ -273,7 +211,7 @@ export class RegisterTable {
    */
   dropMissedVotes(ms: number): void {
     for (const register of this.#registers.values()) {
-      if (!register.accepted || register.accepted.ms > ms || this.#isShared(register)) continue;
+      if (!register.accepted || register.accepted.ms > ms || this.unshared.isInStore(register)) continue;
       if (!this.#retention.isFenced(register)) this.#remove(register);
       else if (!this.#hasLiveLock(register)) this.#keepOnlyBallot(register);
     }
@@ -290,9 +228,8 @@ export class RegisterTable {
 
   stop(): void {
     this.#forgetting?.cancel();
-    this.#sharing?.cancel();
     this.#forgetting = undefined;
-    this.#sharing = undefined;
+    this.unshared.stop();
   }
 
   /**
@@ -311,7 +248,7 @@ export class RegisterTable {
    *
    * @param isWrite true if the step asks for room for a value
    */
-  refusalOf({ key, decided }: VoteStep, isWrite: boolean): 'full' | 'busy' | undefined {
+  lackOfRoomFor({ key, decided }: VoteStep, isWrite: boolean): 'full' | 'busy' | undefined {
     const isNewValue = isWrite && this.#store.get(key) === undefined;
     // A `prepare` doesn't carry its value, which would then seem to fit in the place of a deletion.
     if (isNewValue && !this.#store.hasRoomForNew(key, Math.max(1, sizeOf(decided)))) return 'full';
@@ -320,27 +257,7 @@ export class RegisterTable {
   }
 
   add(key: string, promised: Ballot): Register {
-    const addedMs = this.#clock.monotonicMs();
-    const register: Register = {
-      key,
-      addedMs,
-      serial: 0,
-      promised,
-      highest: LOWEST,
-      accepted: undefined,
-      acceptedUnder: 0,
-      decided: undefined,
-      contestedMs: undefined,
-      longestSeconds: 0,
-      steppedMs: addedMs,
-      untilMs: this.#clock.nowMs(),
-      fenceMs: 0,
-      lockBallot: undefined,
-      unsharedMs: undefined,
-      bytes: 0,
-      account: 'own',
-      reservedBytes: 0,
-    };
+    const register = emptyRegister(key, promised, this.#clock.monotonicMs(), this.#clock.nowMs());
     this.budget.add(register);
     this.#registers.set(key, register);
     this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
@@ -352,12 +269,7 @@ export class RegisterTable {
     this.#renumber(register);
     register.steppedMs = this.#clock.monotonicMs();
     register.untilMs = Math.max(register.untilMs, register.decided?.untilMs ?? 0);
-    if (register.unsharedMs === undefined) this.#unshared.push(register);
-    register.unsharedMs = register.steppedMs;
-    this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
-    if (sizeOf(register.decided) <= LARGE_VALUE_BYTES) return;
-    this.#dropShared();
-    this.#large.add(register);
+    this.unshared.add(register);
   }
 
   /** Counts a changed register again, and moves it to the end of the pages. */
@@ -367,61 +279,6 @@ export class RegisterTable {
     register.serial = this.#serials++;
     this.#changes.set(register.serial, register);
   }
-
-  /** Drops the large values that the store has. Waiting for `#share` would keep a second's worth of writes in memory. */
-  #dropShared(): void {
-    for (const register of this.#large) if (this.#isShared(register)) this.#dropValue(register);
-  }
-
-  /** A lock keeps its bytes, so that it can be restored. */
-  #dropValue(register: Register): void {
-    const { decided } = register;
-    const isKept = decided?.bytes && isLock(decided.version) && sizeOf(decided) <= LARGE_VALUE_BYTES;
-    register.decided = decided && withBytes(decided, isKept ? ownedBytes(decided.bytes) : undefined);
-    if (register.bytes > 0) this.budget.update(register);
-    this.#large.delete(register);
-  }
-
-  #isShared({ key, decided }: RegisterRecord): boolean {
-    const known = this.#store.lastVersion(key);
-    return !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
-  }
-
-  /** Whether the accepted value may be in no store. A value loses its bytes only after it has reached one. */
-  #isOpen(register: Register): boolean {
-    const { decided } = register;
-    if (decided === undefined || decided.untilMs <= this.#clock.nowMs()) return false;
-    return (decided.bytes !== undefined || isDeletion(decided.version)) && !this.#isShared(register);
-  }
-
-  /**
-   * Checks that accepted values have reached the store. Drops the register's copy of each value that has, and reports
-   * as many overdue ones as the store has room for. A report starts a vote, which keeps the key's deletion from being
-   * purged on every voter. So a nearly full voter must not keep reporting what it can't store.
-   */
-  readonly #share = (): void => {
-    this.#sharing = undefined;
-    const monotonicMs = this.#clock.monotonicMs();
-    const unshared = this.#unshared;
-    let capacity = this.budget.uncounted(() => this.#store.capacity);
-    this.#unshared = [];
-    for (const register of unshared) {
-      const { key, decided, unsharedMs = monotonicMs } = register;
-      if (!this.#isOpen(register)) {
-        register.unsharedMs = undefined;
-        this.#dropValue(register);
-        continue;
-      }
-      this.#unshared.push(register);
-      if (monotonicMs - unsharedMs < SHARED_MS) continue;
-      register.unsharedMs = monotonicMs;
-      const size = sizeOf(decided);
-      if (size >= capacity && size > (this.#store.get(key)?.bytes.byteLength ?? -1)) continue;
-      capacity -= Math.max(0, this.#store.growthFor(key, size));
-      this.#options.onUnshared?.(key, size);
-    }
-    if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
-  };
 
   /** Returns whether the register can be forgotten. If so, its promise now applies to all unknown keys. */
   #retire(register: Register): boolean {
@@ -457,8 +314,7 @@ export class RegisterTable {
   #checkLock(register: Register, lock: Decided): void {
     const stored = this.#store.lastVersion(register.key) ?? LOWEST;
     const isCurrent = compareVersions(stored, lock.version) === 0;
-    if (isCurrent && register.acceptedUnder === 0 && this.#options.hasAllValues?.())
-      register.acceptedUnder = CHECKED_COPY;
+    if (isCurrent && register.source === 'copied' && this.#options.hasAllValues?.()) register.source = 'checked';
     if (isLockUnder(lock, stored)) this.#options.onLockReplaced?.(register.key);
   }
 
@@ -473,17 +329,4 @@ export class RegisterTable {
     this.budget.remove(register);
     this.#options.onForgotten?.(key);
   }
-}
-
-export function sizeOf(decided: Decided | undefined): number {
-  return decided?.bytes?.byteLength ?? 0;
-}
-
-export function withoutValue(decided: Decided): Decided {
-  return withBytes(decided, undefined);
-}
-
-/** Whether the version deletes a client's value, and not a task. */
-export function deletesValue(key: string, version: Version): boolean {
-  return isDeletion(version) && !isReservedKey(key);
 }

@@ -30,14 +30,8 @@ import {
   type VoteStep,
   withBytes,
 } from '../../wire/votes.js';
-import {
-  type Register,
-  type RegisterOptions,
-  type RegisterPorts,
-  RegisterTable,
-  sizeOf,
-  withoutValue,
-} from './register-table.js';
+import { type Register, type Source, sizeOf, withoutValue } from './register.js';
+import { type RegisterOptions, type RegisterPorts, RegisterTable } from './register-table.js';
 import { isOutdatedLock } from './replaced-locks.js';
 
 /**
@@ -138,7 +132,7 @@ export class Registers {
    */
   vouch(step: VoteStep): boolean {
     const register = this.table.get(step.key);
-    const hasRoom = register !== undefined || this.table.refusalOf(step, true) === undefined;
+    const hasRoom = register !== undefined || this.table.lackOfRoomFor(step, true) === undefined;
     const isHigher = compareVersions(step.ballot, register?.promised ?? this.table.floor) > 0;
     if (!hasRoom || !isHigher || !this.#fits(step, register)) return false;
     return this.#promise(register ?? this.table.add(step.key, step.ballot), step);
@@ -194,28 +188,28 @@ export class Registers {
     // A record doesn't say which ballot its fence is for. Every ballot of the earlier lists is lower than this one.
     const lockBallot = { ...LOWEST, ms: this.#clock.clusterMs() };
     for (const record of records) {
-      this.#copy(record, 0);
+      this.#copy(record, 'copied');
       const register = this.table.get(record.key) ?? this.table.add(record.key, this.table.floor);
       this.table.fence(register, fenceOf(record), record.mayBeLocked && lockBallot);
       register.addedMs = this.#clock.monotonicMs();
     }
   }
 
-  #copy({ key, accepted, decided }: RegisterRecord, acceptedUnder: number): void {
+  #copy({ key, accepted, decided }: RegisterRecord, source: Source): void {
     if (accepted === undefined) return;
     const ownMs = this.table.get(key)?.steppedMs ?? Number.NEGATIVE_INFINITY;
     const register = this.table.get(key) ?? this.table.add(key, this.table.floor);
     if (compareVersions(accepted, register.accepted ?? LOWEST) <= 0) return;
     const own = isSame(register.decided, decided) ? register.decided?.bytes : undefined;
     if (!this.#set(register, accepted, own && decided?.bytes ? withBytes(decided, own) : decided)) return;
-    register.acceptedUnder = acceptedUnder;
+    register.source = source;
     this.table.fence(register, fenceOf({ decided }), accepted);
     // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
     register.steppedMs = Math.max(ownMs, register.steppedMs - this.#clock.sinceMs(accepted.ms));
   }
 
   #prepare(step: VoteStep, known: Register | undefined): StepResult {
-    const refusal = known ? undefined : this.table.refusalOf(step, step.decided !== undefined);
+    const refusal = known ? undefined : this.table.lackOfRoomFor(step, step.decided !== undefined);
     if (refusal !== undefined) return refusal === 'full' ? FULL : tryLater(step);
     const register = known ?? this.table.add(step.key, step.ballot);
     return this.#promise(register, step) ? this.#tell(step, register) : this.#refuse(register);
@@ -236,7 +230,7 @@ export class Registers {
    */
   #consider(step: VoteStep, known: Register | undefined, mayTake: boolean): StepResult {
     const { key, ballot } = step;
-    if (known === undefined && this.table.refusalOf(step, true) !== undefined) {
+    if (known === undefined && this.table.lackOfRoomFor(step, true) !== undefined) {
       // The floor applies to all keys, so raising it would turn away the other proposers' ballots too.
       if (this.#declined.size < MAX_OFFERERS || this.#declined.has(ballot.origin))
         this.#declined.set(ballot.origin, ballot);
@@ -311,7 +305,7 @@ export class Registers {
     if (!this.#assertions.holds(!isAltered(register.decided, decided), 'a decided value never changes')) return false;
     this.#longestSeconds = Math.max(this.#longestSeconds, decided?.holdSeconds === undefined ? 0 : decided.ttlSeconds);
     register.accepted = ballot;
-    register.acceptedUnder = this.#lists;
+    register.source = this.#lists;
     register.longestSeconds = Math.max(register.longestSeconds, this.#longestSeconds);
     register.decided = decided;
     if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
@@ -330,8 +324,9 @@ export class Registers {
     // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
     const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
-    const fenceMs = register && this.table.isFenced(key) ? register.fenceMs : undefined;
-    const mayBeLocked = (fenceMs !== undefined && register?.lockBallot !== undefined) || undefined;
+    const fencing = register ? this.table.fencingOf(key) : 'open';
+    const fenceMs = fencing === 'open' ? undefined : register?.fenceMs;
+    const mayBeLocked = fencing === 'may-be-locked' || undefined;
     const told = withinLimit({
       kind: 'told',
       accepted,
@@ -350,9 +345,9 @@ export class Registers {
    * which is only valid for votes under one list. So a copied or older vote gets a suffix that is unique to this voter.
    * The suffix doesn't change its order relative to other ballots.
    */
-  #reportedBallot({ accepted, acceptedUnder }: Register): Ballot | undefined {
-    if (accepted === undefined || acceptedUnder === this.#lists) return accepted;
-    const mark = acceptedUnder === 0 ? COPIED_MARK : INHERITED_MARK;
+  #reportedBallot({ accepted, source }: Register): Ballot | undefined {
+    if (accepted === undefined || source === this.#lists) return accepted;
+    const mark = source === 'copied' ? COPIED_MARK : INHERITED_MARK;
     return { ...accepted, origin: `${accepted.origin}${mark}${this.#instance}` };
   }
 

@@ -16,7 +16,7 @@ export interface PurgedVotes {
   readonly adopter: { readonly isLearning: boolean };
   readonly registers: {
     readonly table: {
-      hasUnstoredDeletions(ageMs: number): boolean;
+      readonly unshared: { hasOldDeletions(ageMs: number): boolean };
       isFenced(key: string): boolean;
       hasVoteBefore(deletion: KeyVersion): boolean;
       dropVotesUpTo(deletion: KeyVersion): boolean;
@@ -52,7 +52,7 @@ export class PurgeAnswers {
   }
 
   hasUnstoredDeletions(ageMs: number): boolean {
-    return this.#votes.registers.table.hasUnstoredDeletions(ageMs);
+    return this.#votes.registers.table.unshared.hasOldDeletions(ageMs);
   }
 
   /** Returns false if this node refuses the step. */

@@ -9,10 +9,11 @@ import type { VoterList } from '../../wire/voter-list.js';
 import type { OutgoingWrite } from '../outgoing-write.js';
 import type { Repair } from '../repair/repair.js';
 import type { UpstreamNodes } from '../upstream/upstream-nodes.js';
-import { PendingWrite, type WriteContext, type WriteTerms } from './pending-write.js';
+import { PendingWrite } from './pending-write.js';
 import { RoomCheck } from './room-check.js';
 import { type OnRoom, RoomSearch } from './room-search.js';
 import type { Spreader } from './spreader.js';
+import type { WriteContext, WriteTerms } from './write-tally.js';
 
 /**
  * The effect of removing a member: `waited` writes were waiting for a quorum, and `answered` of them finished as a

@@ -9,9 +9,9 @@ import type { LossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { Applier } from '../receiving/receiver.js';
-import { OWN_WRITE } from './pending-write.js';
 import { type AckTally, Replicator, type ReplicatorParts } from './replicator.js';
 import type { Spreader } from './spreader.js';
+import { OWN_WRITE } from './write-tally.js';
 
 /** Maximum number of writes that can be waiting for a quorum. */
 export const MAX_PENDING_WRITES = 10_000;

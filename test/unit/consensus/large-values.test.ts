@@ -31,7 +31,11 @@ function smallVoter() {
   const ports = { clock, metrics: new ReadableMetrics(), rng: new SeededRng(1), store, budgets: LEAST_BUDGETS };
   const registers = new Registers(ports);
   onTestFinished(() => registers.table.stop());
-  const conditional = new ConditionalWriter(ports, {}, { adopter: {}, changer: {}, registers: registers.table });
+  const conditional = new ConditionalWriter(
+    ports,
+    {},
+    { adopter: {}, changer: {}, unshared: registers.table.unshared },
+  );
   const calls = new Calls(ports, { ttl: { maxSeconds: 60 } }, { conditional }, conditional);
   const untilMs = clock.nowMs() + 60_000;
   const decided = { version: VERSION, former: [], ttlSeconds: 60, expiresAtMs: untilMs, untilMs, bytes: LARGEST };

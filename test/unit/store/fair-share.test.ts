@@ -22,7 +22,7 @@ function open(caps: Partial<StorageCaps> = {}) {
   const replicate = (key: string, bytes = UNIT, parts: Partial<Entry> = {}) =>
     store.put(entry(clock.nowMs(), { key, bytes: new Uint8Array(sizeOf(key, bytes)), ...parts }));
   const write = (address: string, key: string, bytes = UNIT, parts: Partial<Entry> = {}) =>
-    store.refusalOf(address, key, sizeOf(key, bytes)) ?? replicate(key, bytes, parts);
+    store.lackOfRoomFor(address, key, sizeOf(key, bytes)) ?? replicate(key, bytes, parts);
   /** Writes new keys until one is refused, and returns how many were stored. */
   const fill = (address: string, prefix = address, parts: Partial<Entry> = {}): number => {
     let count = 0;

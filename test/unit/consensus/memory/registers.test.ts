@@ -20,7 +20,8 @@ function voterWithStore(maxBytes, votes = 10_000_000, options = {}) {
     const result = registers.take(step);
     return result.kind === 'full' ? result : { kind: 'majority', told: [result] };
   };
-  const spread = (entry) => void (state.isSpreading && registers.table.moveToStore(entry, () => store.put(entry)));
+  const spread = (entry) =>
+    void (state.isSpreading && registers.table.unshared.moveToStore(entry, () => store.put(entry)));
   const decider = new Decider(
     { ...ports, registers },
     { id: 'a', instance: 'a' },
