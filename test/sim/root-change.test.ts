@@ -244,3 +244,20 @@ test('a list of roots that no member has met spreads from an old root', async ()
   expect(behind(site, [6, 7, 8])).toEqual([]);
   expect(site.holders('kept')).toBe('n1 n2 n3 n4 n5 n6 n7 n8');
 });
+
+test.each([
+  ['at once', 0],
+  ['after they have elected their own voters', 20],
+])('the earlier nodes follow roots that never joined them, if they get the list %s', async (_, lateSeconds) => {
+  const site = await network([1, 2, 3], [4, 5]);
+  await site.join([9], ATTACHED);
+  expect(await site.put(site.node(1), 'kept')).toBe(201);
+  site.publish(6, 7, 8);
+  await site.join([6, 7, 8]);
+  await site.run(lateSeconds);
+  await site.result(site.node(1).omega?.refresh() as Promise<void>);
+  await site.run(15);
+  for (const machine of [1, 2, 3, 4, 5, 6]) expect(site.votersOf(machine), `n${machine}`).toBe('n6 n7 n8');
+  for (const machine of [1, 4, 6, 9]) expect(await site.calls(site.node(machine)), `n${machine}`).toEqual(ALL_WORK);
+  expect(site.holders('kept')).toContain('n6 n7 n8');
+});

@@ -25,19 +25,32 @@ export interface Sight {
   isSelf(voter: Voter, list: VoterList): boolean;
   /** Whether the voter has left the list for a later era. */
   hasLeft(voter: Voter, list: VoterList): boolean;
+  /** Whether the roots run this enclave, but none of them is on the list. */
+  isRootless(list: VoterList): boolean;
 }
 
 export function verdictOn(list: VoterList, own: VoterList | undefined, sight: Sight): Verdict {
   if (own === undefined) return 'next';
   const isLater = compareLists(list, own) > 0;
   if (compareEras(list.era, own.era) === 0) return isLater ? 'next' : 'outdated';
-  const isRelated = haveNodeInCommon(list, own) || haveNodeInCommon(own, list);
-  // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
-  const wins = isRelated && !sight.isNonVoting ? isLater : isStronger(list, own, sight);
-  if (!wins) return isLater ? 'unmet' : 'outdated';
+  if (!winsAcrossEras(list, own, sight)) return isLater ? 'unmet' : 'outdated';
   // An era that follows a loss has a higher count, and keeps a node of the lost list. Only an operator's has no `former`.
   if (list.era.losses <= own.era.losses || !haveNodeInCommon(list, own)) return 'rival';
   return list.former.length === 0 ? 'begun' : 'replacement';
+}
+
+function winsAcrossEras(list: VoterList, own: VoterList, sight: Sight): boolean {
+  if (outranksAsRoots(list, own, sight)) return true;
+  if (outranksAsRoots(own, list, sight)) return false;
+  const isRelated = haveNodeInCommon(list, own) || haveNodeInCommon(own, list);
+  // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
+  return isRelated && !sight.isNonVoting ? compareLists(list, own) > 0 : isStronger(list, own, sight);
+}
+
+/** Roots that have a working list ignore the volunteers, so they would never hear of a list without roots. */
+function outranksAsRoots(list: VoterList, other: VoterList, sight: Sight): boolean {
+  if (sight.isRootless(list) || !sight.isRootless(other)) return false;
+  return holdsForMajority(list.voters, (voter) => sight.isRunning(voter) && !sight.hasLeft(voter, list));
 }
 
 /**

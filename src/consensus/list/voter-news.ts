@@ -46,6 +46,11 @@ export class VoterNews implements Sight {
     return compareEras(this.#laterEras.get(instance) ?? era, era) > 0;
   }
 
+  isRootless({ voters }: VoterList): boolean {
+    const { roots } = this.#peers.members;
+    return roots.run(this.#peers.self.enclave) && !roots.includesAnyOf(voters);
+  }
+
   /** Whether so many voters' processes have exited that the others aren't a majority. */
   get isLost(): boolean {
     const { list } = this.#peers.voterTable;

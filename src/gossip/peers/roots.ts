@@ -81,6 +81,10 @@ export class Roots {
     return this.#listed.size > 0 && this.#listed.has(formatHostPort(address));
   }
 
+  includesAnyOf(voters: readonly Voter[]): boolean {
+    return voters.some(({ address }) => this.#listed.has(address));
+  }
+
   /** Whether the node at this address has authority. */
   trusts(address: HostPort): boolean {
     return !this.isOpen || this.has(address);

@@ -9,12 +9,13 @@ const LOSING = { era: { ...ERA, sinceMs: 9000 } };
 const AFTER_LOSS = { era: { ...ERA, losses: 1 } };
 
 /** Each part lists voters' ids. The `restarted` ones are up, but as new processes. */
-function sightOf({ running = '', restarted = '', left = '', isNonVoting = false }) {
+function sightOf({ running = '', restarted = '', left = '', roots = '', isNonVoting = false }) {
   const has = (ids) => (voter) => ids.split(' ').includes(voter.id);
   const isRunning = has(`self ${running}`);
   const isUp = has(`self ${running} ${restarted}`);
   const hasLeft = (voter, list) => list === OWN && has(left)(voter);
-  return { isNonVoting, isRunning, isUp, isSelf: has('self'), hasLeft };
+  const isRootless = (list) => roots !== '' && !list.voters.some(has(roots));
+  return { isNonVoting, isRootless, isRunning, isUp, isSelf: has('self'), hasLeft };
 }
 
 test.each([
@@ -34,6 +35,14 @@ test.each([
   ['winning strangers that have restarted', listOf('x y z', WINNING), { running: 'a', restarted: 'x y' }, 'unmet'],
   ['losing strangers that run', listOf('x y z', LOSING), { running: 'a x y' }, 'outdated'],
   ['the same, if the own voters have restarted', listOf('x y z', LOSING), { running: 'x y', restarted: 'a' }, 'rival'],
+  ['losing roots, if the own list has none', listOf('x y z', LOSING), { running: 'a x y', roots: 'x y z' }, 'rival'],
+  ['the same, if those roots are down', listOf('x y z', LOSING), { running: 'a x', roots: 'x y z' }, 'outdated'],
+  [
+    'winning volunteers, if the own list has a root',
+    listOf('x y z', WINNING),
+    { running: 'a x y', roots: 'a' },
+    'unmet',
+  ],
 ])('%s', (_, list, sight, verdict) => {
   expect(verdictOn(list, OWN, sightOf(sight))).toBe(verdict);
 });
