@@ -203,24 +203,30 @@ export class PlainWrites {
     this.#held--;
   }
 
-  /** Repeats the write if it was lost. Returns the entry that took effect, or `undefined` if the outcome is unknown. */
+  /**
+   * Repeats the write if it was lost. Returns the entry that took effect, or `undefined` if it is still unconfirmed.
+   * Reads may have returned a lost write, so the outcome is `unknown` if its repeat is refused.
+   */
   async #repeatIfLost(
     value: PlainValue,
     entry: Entry,
     lossWarning: LossWarning,
     deadlineMs: number,
-  ): Promise<Entry | 'late' | 'locked' | undefined> {
+  ): Promise<Entry | 'locked' | 'unknown' | undefined> {
     const fate = await fateOf(this.#clock, entry, lossWarning, (key) => this.#node.backend.lineage(key));
     if (fate === 'stands') return entry;
-    if (fate === 'locked' && !value.isForced) return fate;
-    if (fate === 'locked') return this.#decide(value).then((end) => (end.kind === 'written' ? end.entry : undefined));
+    if (fate === 'locked' || fate === 'locked-later') {
+      if (!value.isForced) return fate === 'locked' ? 'locked' : 'unknown';
+      return this.#decide(value).then((end) => (end.kind === 'written' ? end.entry : undefined));
+    }
     if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || !this.#node.backend.hasCapacity(0)) return undefined;
     this.#counters.repram_writes_rewritten_total.inc();
     return new Promise((resolve) => {
       this.#attempt(value, (outcome, next, nextWarning) => {
-        if (outcome === 'late' || outcome === 'locked') resolve(outcome);
+        if (outcome === 'late' || outcome === 'locked') resolve('unknown');
         else if (outcome !== 'quorum' || next === undefined) resolve(undefined);
-        else resolve(nextWarning === undefined ? next : this.#repeatIfLost(value, next, nextWarning, deadlineMs));
+        else if (nextWarning === undefined) resolve(next);
+        else resolve(this.#repeatIfLost(value, next, nextWarning, deadlineMs).then(unknownIfLocked));
       });
     });
   }
@@ -229,6 +235,10 @@ export class PlainWrites {
 /** Once a vote on the write may have taken effect, no refusal may say that nothing was changed. */
 function inDoubt(done: OnWritten): OnWritten {
   return (outcome, entry) => done(entry === undefined ? 'unknown' : outcome, entry);
+}
+
+function unknownIfLocked<End>(end: End | 'locked'): End | 'unknown' {
+  return end === 'locked' ? 'unknown' : end;
 }
 
 function refusalFor({ kind }: ChangeOutcome): WriteOutcome {
@@ -250,10 +260,11 @@ const ROUNDING_MS = 2;
 /**
  * - `stands`: the write is correctly ordered.
  * - `lost`: the write must be repeated.
- * - `locked`: it was lost to a lock, which a repeat would break.
+ * - `locked`: it was lost to a lock, which a repeat would break. The lock's fence has kept current reads from seeing it.
+ * - `locked-later`: it was lost to another change, and the key has become a lock since.
  * - `unknown`: the voters didn't answer, or their history no longer reaches back to the write.
  */
-type Fate = 'stands' | 'lost' | 'locked' | 'unknown';
+type Fate = 'stands' | 'lost' | 'locked' | 'locked-later' | 'unknown';
 
 /**
  * Determines whether a write with a loss warning was really lost. Advances the clock past any version that
@@ -271,5 +282,7 @@ async function fateOf(clock: ClusterClock, entry: Entry, lossWarning: LossWarnin
   if (later[0] === undefined) return wasBehind ? 'lost' : 'stands';
   clock.follow(later[0]);
   if (later.length === lineage.length && later.length > MIN_FORMER) return 'unknown';
-  return isLock(later[0]) ? 'locked' : 'lost';
+  if (!isLock(later[0])) return 'lost';
+  const overtaker = later.at(-1) ?? later[0];
+  return isLock(overtaker) ? 'locked' : 'locked-later';
 }
