@@ -697,13 +697,23 @@ function adviceOnMissing(nodes: readonly NodeFacts[]): Tip | undefined {
   const [subject, them, they] = missing.length === 1 ? ['node', 'it', 'it is'] : ['nodes', 'them', 'they are'];
   const command = 'repram-node nodes rm --dead';
   const restart = `restart the dead ${subject}, or remove ${them} with "${command}"`;
-  if (!needsForce(nodes)) return { code: 'down', problem: 'down', message: restart, command };
+  if (!needsForce(nodes))
+    return adviceOnNeededDisks(nodes) ?? { code: 'down', problem: 'down', message: restart, command };
   const self = nodes.find(({ isSelf }) => isSelf);
   const message =
     `restart the missing ${subject}, or check the network: ${nameOf(self)} may be cut off from ${them}. ` +
     `If ${they} gone for good, run "${command} --force". That may lose recent data, ` +
     `and if ${they} still running, a lock can be granted twice`;
   return { code: 'majority_lost', problem: 'majority lost', message, command: `${command} --force` };
+}
+
+/** Removing these nodes wouldn't end the block, because only their data directories know the old locks. */
+function adviceOnNeededDisks(nodes: readonly NodeFacts[]): Tip | undefined {
+  const needed = mostBlocked(nodes)?.answer?.blocked?.missing ?? [];
+  const down = nodes.filter((node) => isMissing(node) && needed.includes(node.id)).map(({ id }) => id);
+  if (down.length === 0) return undefined;
+  const directories = down.length === 1 ? 'its data directory' : 'their data directories';
+  return { code: 'down', problem: 'down', message: `start ${listed(down)} with ${directories}` };
 }
 
 /** Whether a missing node's enclave lacks the majority that an ordinary removal needs. */

@@ -125,7 +125,7 @@ test.each(named(combinations(3).filter((ways) => !ways.includes('remembers') && 
 
 describe('without proof', () => {
   test.each([
-    ['missing', 'wiped', /old data directories of n3;/],
+    ['missing', 'wiped', /old data directory of n3;/],
     ['wiped', 'wiped', /too many data directories were lost;/],
   ])('a non-voter gives no reason of its own, if the others are %s and %s', async (third, second, reason) => {
     const site = await Voters.of(3);

@@ -104,8 +104,8 @@ export async function runBegin(io: CliIo, flags: ClientFlags): Promise<number> {
   const { status } = await client.begin();
   const text =
     status === 'begun'
-      ? `${client.url} started a new cluster, enclave or voter list`
-      : `${client.url} is already in a cluster`;
+      ? `${client.url} no longer waits for missing nodes or old locks`
+      : `${client.url} is already in a cluster, and waits for nothing`;
   return tell(io, flags, { status }, text);
 }
 

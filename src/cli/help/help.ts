@@ -326,8 +326,7 @@ the later write wins.`,
 Examples:
   repram-node begin --url http://localhost:8080
 
-Use this when a node is waiting because it can't tell whether its cluster or enclave already exists.
-See /readyz?verbose for the reason.`,
+Use this when locks are blocked after a crash, or when a node can't tell whether its cluster already exists. "status" shows the reason. First make sure that no program still holds an old lock, and that the missing nodes have stopped.`,
   drain: `
 Examples:
   repram-node drain --url 10.0.0.2:8080

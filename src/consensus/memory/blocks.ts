@@ -134,7 +134,8 @@ export function blockedText({ seconds, keys, missing, lost }: Blocked): string {
 
 function proofText(missing: readonly string[], lost: true | undefined): string {
   const text = "as long as the voters can't rule out an unknown holder";
-  if (missing.length > 0) return `${text}: they need the old data directories of ${missing.join(', ')}`;
+  const directories = missing.length === 1 ? 'directory' : 'directories';
+  if (missing.length > 0) return `${text}: they need the old data ${directories} of ${missing.join(', ')}`;
   return lost ? `${text}: too many data directories were lost` : text;
 }
 

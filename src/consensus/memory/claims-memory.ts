@@ -2,10 +2,11 @@
 //
 // 1. Before A and B accept, `ClaimsMemory` saves the key's hash and the end of that hour in their data directories.
 //    The value itself is only in memory, in their `Registers`. C misses the vote.
-// 2. All three lose power. B and C return ten minutes later, with empty registers.
+// 2. All three crash. B and C restart ten minutes later, with empty registers.
 // 3. B's files say that the key may be held for another 50 minutes. B passes that on to C as one of its `Blocks`.
 // 4. B and C refuse claims on that key until the hour is over, and grant claims on all other keys.
 //
+// If B's machine was switched off, only the time since its boot counts, because its clock may have jumped.
 // Without data directories, nobody could tell which key was held. See `src/consensus/README.md` for what is blocked then.
 
 import type { ClusterClock } from '../../ports/cluster-clock.js';

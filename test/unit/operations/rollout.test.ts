@@ -190,3 +190,10 @@ test.each([
 ])('a rejected %s file blocks the update only if the node needs it to start', (file, ok) => {
   expect(nextNode(three(answering({ rejected: [{ file, reason: 'empty' }] })), []).ok).toBe(ok);
 });
+
+test('the advice is to start a dead node, not to remove it, if the locks wait for its data directory', () => {
+  const blocked = answering({ blocked: { seconds: 3600, missing: ['c'] } });
+  const { detail } = nextNode([node('a'), node('b', blocked), node('c', { state: 'dead' })], []);
+  expect(detail).toContain('start c with its data directory');
+  expect(detail).not.toContain('nodes rm');
+});

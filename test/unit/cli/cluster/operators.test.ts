@@ -396,8 +396,8 @@ describe('next', () => {
 });
 
 test.each([
-  ['begun', 'started a new cluster, enclave or voter list'],
-  ['in_a_cluster', 'is already in a cluster'],
+  ['begun', 'no longer waits for missing nodes or old locks'],
+  ['in_a_cluster', 'is already in a cluster, and waits for nothing'],
 ])('begin reports the outcome: %s', async (status, text) => {
   const said = await run({ answer: script({ 'POST /v1/cluster/begin': [jsonAnswer({ status })] }) }, 'begin');
   expect([said.code, said.stderr]).toEqual([0, `repram-node: http://localhost:8080 ${text}\n`]);
