@@ -148,7 +148,7 @@ export class CborOutput {
   #head(major: number, argument: number): void {
     const type = major << 5;
     if (argument < 24) return this.#initial(type | argument);
-    const info = argument < 0x100 ? 24 : argument < 0x1_0000 ? 25 : argument < 0x1_0000_0000 ? 26 : 27;
+    const info = sizeInfoOf(argument);
     this.#initial(type | info);
     if (info === 27) this.#at = this.#buffer.writeUInt32BE(Math.floor(argument / 0x1_0000_0000), this.#at);
     for (let bits = info > 25 ? 24 : 8 * (info - 24); bits >= 0; bits -= 8)
@@ -396,4 +396,11 @@ export class CborInput {
     for (let left = bytes; left > 0; left--) argument = argument * 0x100 + (this.#buffer[this.#at++] as number);
     return argument;
   }
+}
+
+/** Returns the additional information that announces an argument of 1, 2, 4 or 8 bytes (RFC 8949, section 3). */
+function sizeInfoOf(argument: number): number {
+  if (argument < 0x100) return 24;
+  if (argument < 0x1_0000) return 25;
+  return argument < 0x1_0000_0000 ? 26 : 27;
 }

@@ -101,8 +101,8 @@ export function textFields(map: JsonObject, byteFields: readonly string[]): Json
   const fields: Record<string, unknown> = {};
   for (const name in map) {
     const value = map[name];
-    const isText = typeof value === 'string';
-    fields[name] = byteFields.includes(name) ? (isText ? ILL_FORMED : value) : textValue(value, byteFields);
+    if (byteFields.includes(name)) fields[name] = typeof value === 'string' ? ILL_FORMED : value;
+    else fields[name] = textValue(value, byteFields);
   }
   return fields;
 }

@@ -213,7 +213,8 @@ export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
   }
   const texts = maxTextBytes(from, witness?.instance ?? '', witness?.list?.era.by ?? '');
   const out = new CborOutput(texts + (ranges.length + overtaken.length + 8) * HEAD_BYTES);
-  out.list(witness ? FIELDS.witnessedAck : hasWarnings ? FIELDS.warningAck : FIELDS.ack);
+  if (witness) out.list(FIELDS.witnessedAck);
+  else out.list(hasWarnings ? FIELDS.warningAck : FIELDS.ack);
   out.text(from);
   out.list(ranges.length);
   for (const at of ranges) out.count(at);

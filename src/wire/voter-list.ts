@@ -126,7 +126,9 @@ export function areMostVoters(witnesses: readonly Witness[]): boolean {
  * merge, the earlier era wins.
  */
 export function compareEras(a: Era, b: Era): number {
-  return a.losses - b.losses || b.sinceMs - a.sinceMs || (a.by === b.by ? 0 : a.by < b.by ? 1 : -1);
+  const order = a.losses - b.losses || b.sinceMs - a.sinceMs;
+  if (order !== 0 || a.by === b.by) return order;
+  return a.by < b.by ? 1 : -1;
 }
 
 /** Like `compareEras`. Within an era, the higher number wins. */

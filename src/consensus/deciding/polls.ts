@@ -225,7 +225,8 @@ class Poll implements Asking {
     if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined)
       return { kind: 'refused', promised: this.#promised, ...(this.#isBusy && { isBusy: true }) };
-    if (this.#waiting === 0) return { kind: this.#isFull ? 'full' : this.#mayMissValue ? 'lacking' : 'silent' };
+    if (this.#waiting === 0 && this.#isFull) return { kind: 'full' };
+    if (this.#waiting === 0) return { kind: this.#mayMissValue ? 'lacking' : 'silent' };
     return {
       kind: 'waiting',
       waitMs: Math.max(this.#waitMs, this.#keyWaitMs),

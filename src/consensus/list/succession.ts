@@ -102,7 +102,8 @@ class Votes {
     const order = reply?.promised === undefined ? -1 : compareVersions(reply.promised, this.#ballot);
     if (reply !== undefined && order === 0) {
       this.replies.push(reply);
-      this.#ways[at] = reply.hasForgotten ? (isReplacement ? 'replaced' : 'wiped') : 'remembers';
+      if (reply.hasForgotten) this.#ways[at] = isReplacement ? 'replaced' : 'wiped';
+      else this.#ways[at] = 'remembers';
     } else if (typeof node !== 'object' || isOurs(node)) this.isComplete = false;
     this.isRefused ||= order > 0;
     if (isLater(reply?.list, this.#list)) this.known = reply?.list;

@@ -287,7 +287,8 @@ export class Registers {
   #objectionToValue(step: VoteStep, register: Register | undefined): StepResult | undefined {
     const verdict = isReservedKey(step.key) ? this.guard?.verdictOn(step, register?.decided) : undefined;
     if (verdict === 'behind') return tryLater(step);
-    return (verdict ? verdict === 'fits' : this.table.canStore(step, step.decided)) ? undefined : FULL;
+    const fits = verdict ? verdict === 'fits' : this.table.canStore(step, step.decided);
+    return fits ? undefined : FULL;
   }
 
   #fence(register: Register, step: VoteStep): void {

@@ -68,7 +68,9 @@ export async function dirsOfPort(folder: string, port: number, machine: Machine)
     const isOwn =
       saved === undefined ? isNamed : (isSameMac(saved, machine) ?? (isNamed || looksTheSame(saved, machine)));
     // Releases up to 0.8.0 may have left a Mac several directories. The one with a UUID was used last.
-    if (isOwn) found.push({ path, former, rank: saved !== undefined && hasUuid(saved) ? 0 : isNamed ? 1 : 2 });
+    const rankByName = isNamed ? 1 : 2;
+    const rank = saved !== undefined && hasUuid(saved) ? 0 : rankByName;
+    if (isOwn) found.push({ path, former, rank });
   }
   return found.sort((a, b) => a.rank - b.rank);
 }

@@ -268,7 +268,8 @@ export class ListServer {
         request.resume();
         const isGet = request.method === 'GET' || request.method === 'HEAD';
         const isList = request.url === LIST_PATH;
-        const status = !isList ? 404 : isGet ? 200 : 405;
+        const statusOfList = isGet ? 200 : 405;
+        const status = isList ? statusOfList : 404;
         response.writeHead(status, {
           ...HEADERS,
           'cache-control': 'max-age=60',

@@ -150,7 +150,8 @@ export class Counters {
     const outcome = await this.#parts.cluster.conditional.update(key, update);
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
 
-    const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
+    const former = outcome.kind === 'changed' ? outcome.former : outcome.present;
+    const entry = outcome.kind === 'changed' ? outcome.entry : undefined;
     if (this.#isOthers(former?.version)) this.markShared(key);
     const counts = attempts.get(outcome.receipts) ?? [];
     const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};

@@ -275,8 +275,7 @@ export class Receiver {
     let isOutdated = false;
     for (const [at, put] of puts.entries()) {
       if (!this.accepts(put)) return undefined;
-      const isOwn = put.from === self.id;
-      const outcome = this.#lacksRoom(put, hasRoomFor) ? 'full' : isOwn ? 'repeated' : this.take(put);
+      const outcome = this.#lacksRoom(put, hasRoomFor) ? 'full' : this.#takeUnlessOwn(put, self.id);
       if (outcome === 'full' || outcome === 'ignored') lacking.push(at);
       else if (this.#mayBeOvertaken(put)) overtaken.push(at);
       isOutdated ||= outcome === 'outdated' || this.#seemsLate(put);
@@ -291,6 +290,10 @@ export class Receiver {
       ...(isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
       witness: this.#peers.voterTable.witness,
     };
+  }
+
+  #takeUnlessOwn(put: PutMessage, ownId: string): ReceiveOutcome {
+    return put.from === ownId ? 'repeated' : this.take(put);
   }
 
   #lacksRoom(put: PutMessage, hasRoomFor?: (put: PutMessage) => boolean): boolean {

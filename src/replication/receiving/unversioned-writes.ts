@@ -66,7 +66,8 @@ export class UnversionedWrites {
     // Timestamps have one-second resolution, so assume that the write was sent at the end of that second. The result
     // may be negative.
     const sinceMs = clock.wallMs() - (timestampS * 1000 + 999);
-    const onItsWayMs = isOwn ? ON_ITS_WAY_MS : sinceMs <= ON_ITS_WAY_MS ? sinceMs : 0;
+    const byTimestampMs = sinceMs <= ON_ITS_WAY_MS ? sinceMs : 0;
+    const onItsWayMs = isOwn ? ON_ITS_WAY_MS : byTimestampMs;
     return heldForMs < onItsWayMs ? derived : raisedAbove(known, derived, salt);
   }
 

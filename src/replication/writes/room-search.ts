@@ -28,6 +28,7 @@ export class RoomSearch implements AckWaiter {
     this.#haveAllAnswered &&= witness !== undefined;
     if (!this.isWaiting || (!isTaken && this.#open > 0)) return;
     this.isWaiting = false;
-    this.#done(isTaken ? 'found' : this.#haveAllAnswered ? 'full' : 'unknown');
+    if (isTaken) this.#done('found');
+    else this.#done(this.#haveAllAnswered ? 'full' : 'unknown');
   }
 }
