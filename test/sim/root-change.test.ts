@@ -193,7 +193,7 @@ test("a volunteer's forged lists cost few signature checks and no fetch, and del
   const forged = lineOf(site, [1, 2, 5], 9, OTHER_KEYS);
   const verify = vi.spyOn(ed25519, 'verify');
   onTestFinished(() => verify.mockRestore());
-  const fetches = () => site.node(1).metrics.valueOf('repram_omega_refreshes_total', { outcome: 'ok' });
+  const fetches = () => site.node(1).metrics.value('repram_omega_refreshes_total', { outcome: 'ok' });
   const before = fetches();
   site.node(5).core.cluster.roster.become({ rootListS: Number.MAX_SAFE_INTEGER });
   for (let tenth = 0; tenth < 600; tenth++) {

@@ -49,7 +49,6 @@ const OPTIONS: TransientOptions = {
   writeTimeoutMs: 5000,
   replication: 3,
   repairBandwidth: 0,
-  ttl: { minSeconds: 1, maxSeconds: 86_400 },
   answerTimeoutMs: 1000,
 };
 

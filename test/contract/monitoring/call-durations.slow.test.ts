@@ -20,10 +20,10 @@ async function byHttp(method: string, path: string, headers: string[] = []): Pro
   return (await ask(node.port, method, path, { headers })).status;
 }
 
-async function bySession(operation: number, key: string, body = ''): Promise<number | undefined> {
+async function bySession(operation: number, key: string, body = '', ttl = 0): Promise<number | undefined> {
   const { ws, answers } = await openSession(node.port);
   onTestFinished(() => ws.close());
-  ws.send(encodeCalls([[1, { operation, key, body, ttlSeconds: 1 }]]));
+  ws.send(encodeCalls([[1, { operation, key, body, ttl }]]));
   await once(ws, 'message');
   return answers.get(1)?.status;
 }
@@ -63,7 +63,7 @@ describe.each([
   },
   {
     path: 'a session',
-    get: (key: string) => bySession(OPERATIONS.WAIT, key),
+    get: (key: string) => bySession(OPERATIONS.WAIT, key, '', 1),
     take: (queue: string) => bySession(OPERATIONS.TAKE, queue, 'wait=1'),
     task: () => bySession(OPERATIONS.TASK, 'open', 'id=a&wait=1'),
   },

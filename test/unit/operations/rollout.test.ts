@@ -161,7 +161,7 @@ describe('voters', () => {
     const withVoters = (id, voters) => node(id, { answer: { ...node(id).answer, voters } });
     const next = (isMixed) => {
       const self = { ...withVoters('a', one), isVoter: true, rules: { seats: 1, writesNeedVoters: !isMixed, isMixed } };
-      return nextNode([self, withVoters('b', none), node('c', { isUpstream: true })], [], 3);
+      return nextNode([self, withVoters('b', none), node('c', { isUpstream: true })], []);
     };
     expect(next(true).ok).toBe(true);
     expect(next(false)).toEqual({ ok: false, detail: 'b cannot vote on conditional writes yet' });
@@ -169,7 +169,7 @@ describe('voters', () => {
 
   test('our only node must not stop, even beside upstream nodes', () => {
     const nodes = [node('a'), node('b', { isUpstream: true }), node('c', { isUpstream: true })];
-    expect(nextNode(nodes, [], 3).detail).toContain('do not stop a: it is the only repram-node');
+    expect(nextNode(nodes, []).detail).toContain('do not stop a: it is the only repram-node');
   });
 
   test.each([

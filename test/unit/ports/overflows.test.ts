@@ -92,6 +92,7 @@ const TABLES = [
           bytes: new Uint8Array(1),
           ttlSeconds: 60,
           expiresAtMs: ms + 60_000,
+          untilMs: ms + 60_000,
           former: [],
           receipts: '',
         };
@@ -121,7 +122,8 @@ const TABLES = [
     MAX_TOMBSTONES,
     (ports, ms) => {
       const tombstones = new Tombstones(ports);
-      return (id) => tombstones.lift({ id, instance: id, incarnation: 1, expiresMs: ms + 1000 });
+      const removal = { incarnation: 1, by: 'a', removedAtMs: ms, expiresAtMs: ms + 1000, leftMs: 1000 };
+      return (id) => tombstones.lift({ ...removal, id, instance: id });
     },
   ],
   [

@@ -205,7 +205,7 @@ export const REPLIES: { readonly [Op in ReplicaOp]: (lie: Inventions) => Replica
     next: lie.list(),
     list: lie.list(),
   }),
-  learn: () => ({ op: 'learn', waitMs: DAY_MS, lacksValues: true }),
+  learn: () => ({ op: 'learn', waitMs: DAY_MS }),
 };
 
 export function joinRequest({ id, address, httpPort, enclave, extension }: NodeInfo): BootstrapRequest {

@@ -353,7 +353,7 @@ it('limits the bytes of expired writes while there is no parent', () => {
   const clock = new ClusterClock(new VirtualClock());
   const outbox = new Outbox(
     { clock, metrics: new ReadableMetrics() },
-    { replication: 3, writeTimeoutMs: 1000 },
+    { writeTimeoutMs: 1000 },
     {
       isOpen: () => false,
       vouchesFor: () => false,
