@@ -73,10 +73,16 @@ test('a result may use the reserve, but a new task with a used id may not', asyn
 });
 
 test('a burst of tasks leaves room for results', async () => {
-  const { node, jobs } = await startFull();
+  const { node, client, post } = await startFull();
+  await client.put('filler', 'x'.repeat(900_000));
   const burst = node.client.queue('burst');
-  await Promise.allSettled(Array.from({ length: 30 }, () => burst.add('x'.repeat(5000))));
-  expect(await (await jobs.take())?.done('x'.repeat(20_000))).toBe(true);
+  const add = (at: number) => ask(node.port, 'POST', `/v1/queues/burst/add?id=${at}`, { body: 'x'.repeat(5000) });
+  const adds = await Promise.all(Array.from({ length: 30 }, (_, at) => add(at)));
+  expect(adds.map(({ status }) => status)).toContain(507);
+  expect((await burst.stats()).waiting).toBeGreaterThan(0);
+  await post('take?');
+  // The reserve for results is 2.5 % of the storage, and a result counts twice.
+  expect((await post('done?id=a&', 'x'.repeat(12_000))).status).toBe(200);
 });
 
 test('the work command waits for room until its second signal', async () => {
