@@ -78,7 +78,8 @@ export default defineConfig({
         include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE],
         testTimeout: HANGS_MS * Math.ceil(PROPERTY_EFFORT / 4),
       }),
-      project('contract', { ...TIMED, ...SHORT, exclude: [SLOW_CONTRACT] }),
+      // Three workers keep two cores busy. A fourth would only load and compile the node's code once more.
+      project('contract', { ...TIMED, ...SHORT, maxWorkers: 3, exclude: [SLOW_CONTRACT] }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...BLOCKING, exclude: SIM_SAMPLE }),
       project('cluster', { ...CROWDED, include: [...['cluster', 'interop'].map(filesIn), SLOW_CONTRACT] }),

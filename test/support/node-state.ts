@@ -1,13 +1,20 @@
-import { vi } from 'vitest';
 import type { NodeState } from '../../src/gossip/state/node-state.js';
 import { OwnState } from '../../src/gossip/state/own-state.js';
 
-const real = Object.getOwnPropertyDescriptor(OwnState.prototype, 'now');
+const real = Object.getOwnPropertyDescriptor(OwnState.prototype, 'now') as PropertyDescriptor;
 
-/** Overrides fields in the state of every node in this process. Returns a function that undoes that. */
-export function overrideState(fields: Partial<NodeState>): () => void {
-  const spy = vi.spyOn(OwnState.prototype, 'now', 'get').mockImplementation(function (this: OwnState) {
-    return { ...real?.get?.call(this), ...fields };
+/**
+ * Overrides fields in the state of every node in this process, until `restoreState` is called. It doesn't use a spy,
+ * because a spy would record each of the many reads.
+ */
+export function overrideState(fields: Partial<NodeState>): void {
+  Object.defineProperty(OwnState.prototype, 'now', {
+    get() {
+      return { ...real.get?.call(this), ...fields };
+    },
   });
-  return () => spy.mockRestore();
+}
+
+export function restoreState(): void {
+  Object.defineProperty(OwnState.prototype, 'now', real);
 }

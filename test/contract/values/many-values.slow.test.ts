@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, createSecret, NotEncrypted } from '../../../src/client/index.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { callTool } from '../../support/call-tool.js';
-import { overrideState } from '../../support/node-state.js';
+import { overrideState, restoreState } from '../../support/node-state.js';
 import { DescribedApi } from '../support/described-api.js';
 import { EventReader } from '../support/event-reader.js';
 import { TreeNodes } from '../support/tree-nodes.js';
@@ -59,10 +59,11 @@ test('members and transients read many keys', async () => {
 });
 
 test('a node that is catching up reports no key as missing while most voters are down', async () => {
-  onTestFinished(overrideState({ hasCaughtUp: false }));
+  onTestFinished(restoreState);
+  overrideState({ hasCaughtUp: false });
   // There is no other replica that could have the key.
   expect(await (await read(['none'])).json()).toMatchObject({ missing: ['none'] });
-  onTestFinished(overrideState({ hasCaughtUp: false, hasJoined: false, list: 'known', majority: 'lost' }));
+  overrideState({ hasCaughtUp: false, hasJoined: false, list: 'known', majority: 'lost' });
   expect([(await read(KEYS)).status, (await read(['none'])).status]).toEqual([200, 503]);
 });
 

@@ -12,7 +12,7 @@ import type { ReplicaReply, ReplicaRequest } from '../../../src/wire/requests.js
 import { ClusterBench, infoOf } from '../../support/cluster-bench.js';
 import { entry } from '../../support/entries.js';
 import { evict, FakeSeeds } from '../../support/formation.js';
-import { overrideState } from '../../support/node-state.js';
+import { overrideState, restoreState } from '../../support/node-state.js';
 import { currentInfoOf, ERA, listOf } from '../../support/voter-bench.js';
 
 type Read = ReplicaReply<'read'>;
@@ -38,6 +38,7 @@ beforeEach(() => {
 afterEach(() => {
   bench.cluster.life.stop();
   vi.restoreAllMocks();
+  restoreState();
 });
 
 function open(options: ConstructorParameters<typeof ClusterBench>[0] = {}): void {
