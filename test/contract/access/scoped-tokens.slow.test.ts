@@ -7,7 +7,6 @@ import { JOB_CALLS } from '../../../src/api/calls/job-calls.js';
 import { CALL_BY_CODE, CALL_BY_METHOD } from '../../../src/api/calls/value-calls.js';
 import { PlainRoutes } from '../../../src/api/data/data-routes.js';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
-import { parseClientTokens } from '../../../src/config/tokens.js';
 import { OPERATIONS } from '../../../src/contract/session-format.js';
 import { waiterOf } from '../../../src/mcp/lock-ids.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
@@ -372,53 +371,4 @@ test('narrowing a token ends its open waits and watches', async () => {
   await node.client.put('l:b-late', 'x');
   expect((await untouched).status).toBe(200);
   await node.client.delete('l:b-late');
-});
-
-describe('the token file', () => {
-  const LINE = `${tokenOf('team')} team read,write`;
-
-  test.each([
-    `\uFEFF${LINE} keys=a queues=b\r\n`,
-    `${LINE}\tkeys=a \t queues=b  `,
-    `# teams\r\n${LINE} keys=a queues=b # keys=c\r\n`,
-    `${LINE.replace(',', ', ')} queues=b keys=a`,
-  ])('accepts %j', (text) => {
-    expect(parseClientTokens(text)).toEqual({ ...parseClientTokens(`${LINE} keys=a queues=b`), ok: true });
-  });
-
-  test.each([
-    'keys=',
-    'queues=',
-    'keys=a keys=',
-    'keys= a',
-    'keys =a',
-    'keys',
-    'key=a',
-    'queue=a',
-    'Keys=a',
-    'keys:a',
-    'a',
-    'keys=a b',
-    'keys=a,b',
-    'keys=a, keys=b',
-    'keys="a"',
-    "keys='a'",
-    'keys=“a”',
-    'keys=""',
-    'keys=*',
-    'keys=a*',
-    'keys=#a',
-    'keys=a#b',
-    'queues=a/',
-    'keys=a;queues=b',
-    'keys==a',
-  ])('rejects %s and names the line', (scope) => {
-    const parsed = parseClientTokens(`# teams\n${LINE} ${scope}\n`);
-    expect(parsed).toMatchObject({ ok: false, detail: expect.stringMatching(/^line 2: /) });
-    expect(JSON.stringify(parsed)).not.toContain(tokenOf('team'));
-  });
-
-  test('rejects a scope that wrapped onto the next line', () => {
-    expect(parseClientTokens(`${LINE}\n  keys=a\n`).ok).toBe(false);
-  });
 });

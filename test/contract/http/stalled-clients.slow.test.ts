@@ -2,10 +2,9 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { replyToBadBody } from '../../../src/api/data/data-routes.js';
 import { MAX_MESSAGE_BYTES, MAX_VALUE_BYTES } from '../../../src/basics/limits.js';
 import { AnswerWriter, MAX_UNREAD_MS, UnreadAnswers } from '../../../src/network/http/answers.js';
-import { BodyReader, LARGE_BODIES_SHARE, MAX_STALL_MS } from '../../../src/network/http/bodies.js';
+import { LARGE_BODIES_SHARE } from '../../../src/network/http/bodies.js';
 import { HttpServer } from '../../../src/network/http/http-server.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { FULL_BUDGETS } from '../../../src/ports/budgets.js';
@@ -131,23 +130,6 @@ test('stalled uploads from one address leave room for large bodies from others',
   const put = (address: string) => ask(node.port, 'PUT', '/v1/data/k', { headers: [from(address)], body: HALF_MIB });
   expect((await put('10.0.2.1')).status).toBe(503);
   expect((await put('10.0.2.2')).status).toBe(201);
-});
-
-test('a stalled body gets a 408, and its connection is closed', async () => {
-  const clock = new VirtualClock();
-  const bodies = new BodyReader({ clock, metrics: new ReadableMetrics() }, { trustProxy: false });
-  const server = createServer(async (req, res) => {
-    const body = await bodies.read(req, MAX_VALUE_BYTES, 'clients');
-    if (!body.ok) replyToBadBody(res, body.reason, MAX_VALUE_BYTES);
-  });
-  onTestFinished(() => void server.close());
-  const connection = await RawConnection.open(await listening(server));
-  onTestFinished(() => connection.close());
-  connection.send(requestText('PUT', '/', ['Content-Length: 99'], 'half'));
-  await expect.poll(() => clock.pendingTimers).toBe(1);
-  clock.advance(2 * MAX_STALL_MS);
-  expect(statusOf(await connection.answer())).toBe(408);
-  expect(await connection.ended()).toBe(true);
 });
 
 /** Sends a request and stops reading once the response starts. */

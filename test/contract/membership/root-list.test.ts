@@ -3,6 +3,8 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { ApiClient } from '../../../src/api/client/api-client.js';
+import { createHttpRequest } from '../../../src/network/requests/http.js';
 import { listening } from '../../support/listening.js';
 import { DAY_S, independentLine, independentPublicKey, KEYS, OTHER_KEYS } from '../../support/root-lists.js';
 import { attachedTo, holds, metricIs, put, status, TreeNodes } from '../support/tree-nodes.js';
@@ -35,4 +37,7 @@ test('a member and a transient find their cluster through a signed root list, un
   expect(await put(transient, 'greeting', 'hello')).toBe(201);
   for (const node of [root, member, transient]) await holds(node, 'greeting', 'hello');
   await metricIs(stranger, 'repram_quorum_basis', 1);
+
+  const operator = new ApiClient({ request: createHttpRequest() }, { url: member.url, timeoutMs: 60_000 });
+  expect(await operator.refreshRoots()).toMatchObject({ status: 'unchanged' });
 });

@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ApiClient } from '../../../src/api/client/api-client.js';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
-import { GRACE_MS } from '../../../src/operations/migration/source.js';
-import { systemClock } from '../../../src/runtime/system-clock.js';
+import { hastyClock } from '../support/hasty-clock.js';
 import { silentLog, startTestNode } from '../support/test-node.js';
 
 let directory = '';
@@ -19,17 +18,10 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-/** Skips the grace period, so that the replaced node leaves immediately, and shortens the pauses between steps. */
-const clock = {
-  ...systemClock,
-  setTimer: (ms, fn) => systemClock.setTimer(ms === GRACE_MS ? 0 : ms, fn),
-  sleep: (ms, signal) => systemClock.sleep(Math.min(ms, 200), signal),
-};
-
 async function start(nodeId, parts = {}) {
   const peers = nodes.slice(0, 1).map(({ port }) => ({ host: '127.0.0.1', port }));
   const config = { nodeId, peers, dataDir: join(directory, nodeId), ...parts };
-  const node = await startTestNode(config, silentLog, { clock });
+  const node = await startTestNode(config, silentLog, { clock: hastyClock });
   nodes.push(node);
   await node.joined;
   return new ApiClient({ request: createHttpRequest() }, { url: node.url, timeoutMs: 60_000 });

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import type { NodeConfig } from '../../../src/config/node-config.js';
-import type { RunningNode } from '../../../src/node/node.js';
+import type { Replaced, RunningNode } from '../../../src/node/node.js';
 import type { Log } from '../../../src/ports/ports.js';
 import { ask, json, metric } from './ask.js';
 import { silentLog, startTestNode } from './test-node.js';
@@ -8,10 +8,12 @@ import { silentLog, startTestNode } from './test-node.js';
 /** Starts substrates and transients in this process. Always call `stop`, even if the test fails. */
 export class TreeNodes {
   readonly #common: Partial<NodeConfig>;
+  readonly #replaced: Omit<Replaced, 'log'>;
   readonly #nodes: RunningNode[] = [];
 
-  constructor(common: Partial<NodeConfig> = {}) {
+  constructor(common: Partial<NodeConfig> = {}, replaced: Omit<Replaced, 'log'> = {}) {
     this.#common = common;
+    this.#replaced = replaced;
   }
 
   /** Starts a substrate and waits until it has joined the seeds. */
@@ -42,8 +44,12 @@ export class TreeNodes {
     return node;
   }
 
-  async start(parts: Partial<NodeConfig>, log: Log = silentLog): Promise<RunningNode> {
-    const node = await startTestNode({ ...this.#common, ...parts }, log);
+  async start(
+    parts: Partial<NodeConfig>,
+    log: Log = silentLog,
+    replaced: Omit<Replaced, 'log'> = {},
+  ): Promise<RunningNode> {
+    const node = await startTestNode({ ...this.#common, ...parts }, log, { ...this.#replaced, ...replaced });
     this.#nodes.push(node);
     return node;
   }

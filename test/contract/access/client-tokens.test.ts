@@ -28,7 +28,7 @@ const SECRETS = { secret: 'secret-of-the-cluster', former: 'secret-of-before', a
 const OTHERS = ['a-key-of-a-client', 'a-value-of-a-client', 'token-of-nobody-here', 'a-token-in-a-bad-file'];
 const ALL = [READER, WRITER, LATER, ...Object.values(SECRETS), ...OTHERS];
 
-const nodes = new TreeNodes();
+const nodes = new TreeNodes({}, { tokensPollMs: 50 });
 const log = new RecordingLog();
 let directory = '';
 let first: RunningNode;
