@@ -21,7 +21,7 @@ const SMALL = { maxStorageBytes: 64 * 1024 };
 /** Doesn't fit into a small node. */
 const LARGE_VALUE = 'x'.repeat(SMALL.maxStorageBytes + 1);
 
-const nodes = new TreeNodes({}, { clock: hastyClock });
+const nodes = new TreeNodes();
 const folder = mkdtempSync(join(tmpdir(), 'features-'));
 let first: RunningNode;
 /** Accepts no attached nodes. */
@@ -116,14 +116,17 @@ describe('operations', () => {
   });
 
   test('a migration replaces a node, and a client that knew only that node goes on', async () => {
-    const source = await nodes.substrate('source', [first], { dataDir: join(folder, 'source') });
-    const target = await nodes.substrate('target', [first], { dataDir: join(folder, 'target') });
+    // A cluster of its own is cheaper than moving the voters of the shared one.
+    const pair = new TreeNodes({}, { clock: hastyClock });
+    onTestFinished(() => pair.stop());
+    const source = await pair.substrate('source', [], { dataDir: join(folder, 'source') });
+    const target = await pair.substrate('target', [source], { dataDir: join(folder, 'target') });
     await Promise.all([source.ready, target.ready]);
     const follower = connect(source.url, { onWarning: () => {} });
     onTestFinished(() => follower.close());
     await follower.put('migrated', 'value');
 
-    const operator = new ApiClient({ request: createHttpRequest() }, { url: first.url, timeoutMs: 60_000 });
+    const operator = new ApiClient({ request: createHttpRequest() }, { url: target.url, timeoutMs: 60_000 });
     const { id } = await operator.migrate({ source: 'source', target: 'target' });
     await source.stopped;
     await expect.poll(() => operator.migration(id)).toMatchObject({ state: 'done' });
