@@ -114,8 +114,8 @@ export interface Store {
   readonly isObserved: boolean;
   /** The storage cap in bytes, or infinity if there is none. */
   readonly maxBytes: number;
-  /** The room that another node needs for all entries. */
-  readonly entryBytes: number;
+  /** The room that another node needs for all entries, and to follow the logs of the queues. */
+  readonly copyBytes: number;
   /** Corrects every version, including those of expired entries. Values and expiry times stay. Scans the whole store. */
   restamp(restamp: Restamp): void;
   /** Returns the key's expired version, if it is still remembered and nothing newer is stored. */
@@ -139,8 +139,8 @@ export interface Store {
   readonly capacity: number;
   /** Counts heap that is used outside the store towards the storage cap. A negative number gives it back. */
   countBeside(bytes: number): void;
-  /** Sets room aside for the logs of queues. A negative number gives it back. */
-  reserve(bytes: number): void;
+  /** Counts the heap of a queue's log, and sets room aside for that log. Negative numbers give them back. */
+  countLog(heapBytes: number, reservedBytes: number): void;
   /** Whether the bytes fit below the cap if they may use that room. */
   hasRoomWithReserve(bytes: number): boolean;
   /** Whether `countBeside` would stay within the purpose's share of the cap. */

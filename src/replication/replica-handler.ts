@@ -193,7 +193,7 @@ export class ReplicaHandler {
   }
 
   #digestForAttached(request: ReplicaRequest<'digest'>): ReplicaReply<'digest'> {
-    const { entryBytes: bytes, maxBytes } = this.#store;
+    const { copyBytes: bytes, maxBytes } = this.#store;
     return {
       ...(request.since === undefined ? this.#repair.answer(request) : this.#unsent.since(request.since)),
       ...this.#admission,

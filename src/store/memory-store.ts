@@ -69,6 +69,8 @@ export class MemoryStore implements Store {
   /** The number of values under clients' keys. */
   #values = 0;
   readonly #bytesByKind = { values: 0, deletions: 0, tasks: 0, finishedTasks: 0 };
+  /** What the logs of queues count besides their entries. */
+  #logBytes = 0;
   readonly forgettableBytes = { values: 0, tasks: 0 };
   /** The last slot that `nextDeletions` has looked at. */
   #searchedSlot = -1;
@@ -354,8 +356,8 @@ export class MemoryStore implements Store {
     return this.#bytesByKind;
   }
 
-  get entryBytes(): number {
-    return Object.values(this.#bytesByKind).reduce((sum, bytes) => sum + bytes);
+  get copyBytes(): number {
+    return Object.values(this.#bytesByKind).reduce((sum, bytes) => sum + bytes, this.#logBytes);
   }
 
   get maxBytes(): number {
@@ -374,8 +376,10 @@ export class MemoryStore implements Store {
     this.#use.addBeside(bytes);
   }
 
-  reserve(bytes: number): void {
-    this.#use.reserve(bytes);
+  countLog(heapBytes: number, reservedBytes: number): void {
+    this.#use.addBeside(heapBytes);
+    this.#use.reserve(reservedBytes);
+    this.#logBytes += heapBytes + reservedBytes;
   }
 
   hasRoomWithReserve(bytes: number): boolean {

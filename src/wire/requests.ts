@@ -320,7 +320,7 @@ export type ReplicaAnswer<Op extends ReplicaOp = ReplicaOp> = ReplicaReply<Op> &
   readonly clusterMs: Sent['clusterMs'];
 };
 
-/** The room that a parent's entries take, and its cap if it has one. Only attached nodes get these fields. */
+/** The room that a copy of the parent's data takes, and its cap if it has one. Only attached nodes get these fields. */
 export interface ParentStorage {
   readonly bytes?: number;
   readonly maxBytes?: number;

@@ -260,3 +260,20 @@ test("a cache's waiter keeps its place if that was withdrawn between two parents
   await site.run(20);
   expect(listed()).not.toContain(false);
 });
+
+test('a node stays a cache while the segments of a queue would fit, but not its index of the tasks', async () => {
+  const { site, nodes, run } = await cluster(1);
+  const maxStorageBytes = 500_000;
+  const { state } = site.start('child', 4, { seeds: [1], config: { inbound: 'false', maxStorageBytes } }).core;
+  await site.run(5);
+  for (let batch = 0; batch < 12; batch++) {
+    const calls = times(50, (at) => adding(`task ${batch} ${at}`, { data: Buffer.alloc(300) }));
+    await run({ kind: 'list', queue: 'jobs', calls });
+  }
+  expect(nodes[0].core.store.bytesByKind.tasks).toBeLessThan(0.8 * maxStorageBytes);
+  expect(await site.world.runUntil(() => state.now.isCache, 5000)).toBe(true);
+  expect(await site.world.runUntil(() => !state.now.isCache, 30_000)).toBe(false);
+
+  await run({ kind: 'clear', queue: 'jobs' });
+  expect(await site.world.runUntil(() => !state.now.isCache, 120_000)).toBe(true);
+});

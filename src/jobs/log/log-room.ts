@@ -170,13 +170,13 @@ export class LogRoom {
   /** @param ledger `undefined` if the log is empty */
   recount(ledger: Ledger | undefined): void {
     const formerReserve = this.besideBytes - this.#heapBytes;
-    this.#store.countBeside((ledger?.heapBytes ?? 0) - this.#heapBytes);
+    const formerHeapBytes = this.#heapBytes;
     this.#liveBytes = ledger?.weight ?? 0;
     this.#heapBytes = ledger?.heapBytes ?? 0;
     this.#deadBytes = this.#tailBytes - (ledger?.tailBytes ?? 0);
     const pads = Math.max(0, -this.excessBytes) + Math.max(0, this.#headBudgetBytes - this.headBytes);
     const reserve = ledger ? LOG_BYTES + SEGMENT_HEAP_BYTES * this.#segments + pads : 0;
-    this.#store.reserve(reserve - formerReserve);
+    this.#store.countLog(this.#heapBytes - formerHeapBytes, reserve - formerReserve);
     this.besideBytes = this.#heapBytes + reserve;
   }
 }

@@ -74,7 +74,7 @@ export class Cache implements EvictionPolicy {
 
   start(): void {
     const { store } = this.#parts;
-    this.#hasUnsharedValues = store.entryBytes > 0;
+    this.#hasUnsharedValues = store.copyBytes > 0;
     store.eviction = this;
   }
 
