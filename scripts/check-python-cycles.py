@@ -24,7 +24,8 @@ def imported_by(file: Path) -> Iterator[Optional[Path]]:
         if isinstance(node, ast.Import):
             yield from (module_file(root, alias.name) for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
-            folder, module = file.parents[node.level - 1] if node.level else root, node.module or ""
+            folder = file.parents[node.level - 1] if node.level else root
+            module = node.module or ""
             # Each name is either a submodule, or defined by the module.
             for alias in node.names:
                 yield module_file(folder, f"{module}.{alias.name}") or module_file(folder, module)

@@ -52,10 +52,12 @@ async def work(call: Callable[[str], Any], keys: Iterator[str]) -> None:
 
 async def main() -> None:
     setup = json.loads(sys.argv[1])
-    blocking, asynchronous = calls_of(setup, False), calls_of(setup, True)
+    blocking = calls_of(setup, False)
+    asynchronous = calls_of(setup, True)
     for line in sys.stdin:
         order = json.loads(line)
-        name, count = order["call"], order["count"]
+        name = order["call"]
+        count = order["count"]
         is_read = name in ("get", "getLocal")
         keys = iter([key_of(i % EXISTING_KEYS if is_read else order["first"] + i) for i in range(count)])
         start = time.perf_counter()

@@ -13,7 +13,9 @@ import struct
 import sys
 import time
 
-TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x1, 0x1000
+TUNSETIFF = 0x400454CA
+IFF_TUN = 0x1
+IFF_NO_PI = 0x1000
 # Like a router, the line drops packets that would have to queue for longer than this.
 QUEUE_S = 0.4
 
@@ -24,11 +26,14 @@ def open_device(name):
     return device
 
 
-near, far = open_device(sys.argv[1]), open_device(sys.argv[2])
-bytes_per_s, delay_s = int(sys.argv[3]) / 8, int(sys.argv[4]) / 1000
+near = open_device(sys.argv[1])
+far = open_device(sys.argv[2])
+bytes_per_s = int(sys.argv[3]) / 8
+delay_s = int(sys.argv[4]) / 1000
 queues = {near: collections.deque(), far: collections.deque()}
 free_at = {near: 0.0, far: 0.0}
-largest, carried = 65535, 0
+largest = 65535
+carried = 0
 print(carried, flush=True)
 
 while True:

@@ -262,7 +262,8 @@ def relay(client, node, passes=lambda: True):
 @contextmanager
 def sessions_only():
     """Sends every long poll that can use a session over one. Yields a semaphore that counts the polls."""
-    polled, encode = threading.Semaphore(0), repram._sessions.poll_call
+    polled = threading.Semaphore(0)
+    encode = repram._sessions.poll_call
     spy = mock.patch("repram._sessions.poll_call", lambda *given: polled.release() or encode(*given))
     with spy, mock.patch("repram._waiting._MAX_POLLS", 0), mock.patch("repram._sessions._DROPPED", 60):
         yield polled

@@ -149,8 +149,10 @@ class Async(unittest.IsolatedAsyncioTestCase):
             await self.repram.get("never")
 
     async def test_releases_a_claim_that_is_granted_after_cancellation(self):
-        granted, cancelled = threading.Event(), threading.Event()
-        noticed, next_wait = threading.Event(), repram._request.Attempt.next_wait
+        granted = threading.Event()
+        cancelled = threading.Event()
+        noticed = threading.Event()
+        next_wait = repram._request.Attempt.next_wait
 
         def delay(method):
             if method == "PUT":
@@ -174,7 +176,8 @@ class Async(unittest.IsolatedAsyncioTestCase):
                 self.assertIsNone(await client.get("async late", quorum=True))
 
     async def test_releases_a_cancelled_claim_whose_response_is_lost(self):
-        granted, cancelled = threading.Event(), threading.Event()
+        granted = threading.Event()
+        cancelled = threading.Event()
         with served(way_to_node(lambda method: method == "PUT" and (granted.set() or cancelled.wait()))) as url:
             async with connect_async(url) as client:
                 task = asyncio.create_task(client.claim("async unanswered").__aenter__())

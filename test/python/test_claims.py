@@ -54,7 +54,8 @@ class Claims(unittest.TestCase):
             self.assertTrue(kept.held)
 
     def test_grants_a_claim_to_one_thread_at_a_time(self):
-        holders, fences = [], []
+        holders = []
+        fences = []
 
         def take(client):
             for _ in range(5):

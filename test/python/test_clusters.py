@@ -24,8 +24,12 @@ class Node:
     """A stand-in whose cluster can change. It answers a read with its own URL."""
 
     def __init__(self, stack, cluster, enclave="", is_old=False):
-        self.enclave, self.is_old = enclave, is_old
-        self.cluster, self.status, self.peers, self.calls = cluster, 200, [], []
+        self.enclave = enclave
+        self.is_old = is_old
+        self.cluster = cluster
+        self.status = 200
+        self.peers = []
+        self.calls = []
         self.is_up = True
         self.url = stack.enter_context(served(stand_in(self.respond, self.health)))
 
@@ -108,7 +112,8 @@ class StandIns(unittest.TestCase):
     def test_follows_a_url_that_names_a_new_cluster(self):
         client, first, other = self.leaving_first("a", "b")
         self.assertRaises(repram.Busy, client.get, "a")
-        first.cluster, first.status = "b", 200
+        first.cluster = "b"
+        first.status = 200
         client.put("a", 1)
         first.status = 503
         self.assertEqual(client.get("a"), other.url)
@@ -138,7 +143,8 @@ class StandIns(unittest.TestCase):
 
     def test_learns_the_clusters_in_the_background(self):
         first, foreign, ours = (Node(self.stack, cluster) for cluster in "aba")
-        client, checked = self.stack.enter_context(connect([first.url, foreign.url, ours.url])), queue.SimpleQueue()
+        client = self.stack.enter_context(connect([first.url, foreign.url, ours.url]))
+        checked = queue.SimpleQueue()
         nodes = client._calls.nodes
         nodes.responds = lambda *given, ask=nodes.responds, **named: checked.put(ask(*given, **named))
         with down(foreign, ours), mock.patch("repram._nodes.in_background") as start_later:
@@ -148,7 +154,8 @@ class StandIns(unittest.TestCase):
         for _ in range(2):
             checked.get(timeout=60)
         # The cluster restarts without its first node.
-        first.status, ours.cluster = 503, "c"
+        first.status = 503
+        ours.cluster = "c"
         self.assertEqual((client.get("a"), foreign.calls), (ours.url, []))
 
     def test_repeats_a_write_that_a_node_leaves_unconfirmed_before_it_knows_that_it_is_cut_off(self):
@@ -282,7 +289,8 @@ class Growth(unittest.TestCase):
 
             with connect(urls) as client, mock.patch("repram._watch._ROUND", 600):
                 nodes = client._calls.nodes
-                nodes.identities.is_chosen, nodes.vet = True, refuse
+                nodes.identities.is_chosen = True
+                nodes.vet = refuse
                 self.assertRaises(repram.NotReachable, next, client.watch())
                 self.assertEqual(tried, list(nodes.urls))
 
@@ -299,7 +307,9 @@ class Enclaves(unittest.TestCase):
     def test_skips_a_peer_in_another_enclave_and_warns_once(self):
         client, first, foreign, ours = self.start("öst", "west", "öst")
         client.put("a", 1)
-        first.status, foreign.peers, ours.is_old = 503, [first], True
+        first.status = 503
+        foreign.peers = [first]
+        ours.is_old = True
         self.assertEqual(client.get("a"), ours.url)
         ours.status = 503
         self.assertRaises(repram.ClientError, next, client.watch())
@@ -322,7 +332,8 @@ class Enclaves(unittest.TestCase):
 
 
 class Tokens(unittest.TestCase):
-    setUp, start = StandIns.setUp, Enclaves.start
+    setUp = StandIns.setUp
+    start = Enclaves.start
 
     def test_tries_the_other_nodes_of_its_enclave(self):
         for status in (401, 403):
@@ -341,7 +352,8 @@ class Tokens(unittest.TestCase):
     def test_a_denial_is_not_final_while_the_last_good_node_fails(self):
         client, first, second = self.start("east", "east")
         client.get("a")
-        first.status, second.status = 429, 403
+        first.status = 429
+        second.status = 403
         client._calls.nodes.timeout = 1
         self.assertRaises(repram.Busy, client.get, "a")
 
@@ -362,7 +374,8 @@ class TwoClusters(unittest.IsolatedAsyncioTestCase):
             holder.create("two clusters", 1)
             foreign.create("first decision", 1)
             for make in (connect, connect_async):
-                is_up, client = True, make([URLS[-1], url, dead, url.replace("127.0.0.1", "localhost")], timeout=3)
+                is_up = True
+                client = make([URLS[-1], url, dead, url.replace("127.0.0.1", "localhost")], timeout=3)
                 with self.assertLogs("repram"):
                     self.assertIsNone(await result(client.create("two clusters", 2)))
                 is_up = False

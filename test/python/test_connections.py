@@ -181,7 +181,8 @@ class Connections(unittest.TestCase):
 
     def test_does_not_blame_the_node_for_a_blocked_event_loop(self):
         async def create():
-            stalled, read = 0, time.clock_gettime
+            stalled = 0
+            read = time.clock_gettime
             with mock.patch("time.clock_gettime", lambda clock: read(clock) + stalled):
                 async with connect_async(URLS[0]) as client:
                     task = asyncio.ensure_future(client.create("stalled", 1))

@@ -35,7 +35,8 @@ class Relay:
 
     def hold(self, reply=b""):
         """The client gets `reply`, and then the connection closes. `None` keeps it open and silent."""
-        self._holds, self._reply = True, reply
+        self._holds = True
+        self._reply = reply
 
     def deliver(self):
         """Returns the node's status."""
@@ -49,7 +50,8 @@ class Relay:
                 self.spans.append((int(span[1]), int(span[2])))
                 time.sleep(self.delay)
             if self._holds and data.startswith((b"PUT", b"POST", b"DELETE")):
-                self._holds, self._held = False, data
+                self._holds = False
+                self._held = data
                 self.has_held.set()
                 return client.recv(1) if self._reply is None else client.sendall(self._reply)
             (node if source is client else client).sendall(data)
@@ -175,14 +177,16 @@ class Deadlines(unittest.TestCase):
             self.assertIsNotNone(client.claim(secrets.token_hex(8), 2, wait=0))
 
     def test_leaves_a_node_that_refuses_every_deadline(self):
-        asked, late = [], (408, {"X-REPRAM-Error": "deadline_passed"}, "")
+        asked = []
+        late = (408, {"X-REPRAM-Error": "deadline_passed"}, "")
         with served(stand_in(lambda *_: asked.append(1) or late)) as url, connect([url, URLS[0]]) as client:
             client.put("deadlines/refused", 1)
         self.assertEqual(len(asked), 8)
 
     def test_behind_one_url_changes_outlast_nodes_whose_time_lags(self):
         """Each request goes to the next of 12 nodes, and each node's time lags more than the one before."""
-        lags, refused = itertools.cycle(range(0, 600, 50)), []
+        lags = itertools.cycle(range(0, 600, 50))
+        refused = []
 
         class Balancer(stand_in(lambda *_: reply[0], lambda: reply[0])):
             def answer(self):
@@ -212,7 +216,8 @@ class Deadlines(unittest.TestCase):
             self.assertEqual((client.queue("late").take(wait=0), answers), (None, []))
 
     def test_a_quick_call_shortens_the_window_only_after_twice_its_length(self):
-        deadlines, windows = _deadlines.Deadlines(True), []
+        deadlines = _deadlines.Deadlines(True)
+        windows = []
         for at, record, took in [(100, deadlines.missed, 1), (103, deadlines.met, 0.01), (105, deadlines.met, 0.01)]:
             with mock.patch("repram._deadlines.now", return_value=at):
                 record(took)

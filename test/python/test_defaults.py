@@ -167,7 +167,8 @@ class NoMajority(Case):
 
     @with_both
     async def test_only_calls_that_accept_the_own_copy_return(self, client, key):
-        own, offline = client(URLS[0], timeout=3), client(URLS[0], quorum=False)
+        own = client(URLS[0], timeout=3)
+        offline = client(URLS[0], quorum=False)
         await result(client(URLS[0]).create(key, 1))
         with frozen(*NODES[1:]):
             for read in reads_of(own, key):
@@ -190,8 +191,11 @@ class NoMajority(Case):
         self.assertIsNone(connect(URLS[1]).get(key))
 
     async def test_waits_and_keep_outlast_the_outage(self):
-        blocking, other, failures = connect(URLS[0], timeout=1), connect_async(URLS[0], timeout=1), asyncio.Queue()
-        can_survive, loop = repram._waiting.Wait.can_survive, asyncio.get_running_loop()
+        blocking = connect(URLS[0], timeout=1)
+        other = connect_async(URLS[0], timeout=1)
+        failures = asyncio.Queue()
+        can_survive = repram._waiting.Wait.can_survive
+        loop = asyncio.get_running_loop()
 
         def spy(wait, error):
             loop.call_soon_threadsafe(failures.put_nowait, error)
@@ -250,7 +254,8 @@ class Restart(Case):
 class Requests(Case):
     @with_both
     async def test_an_upstream_node_gets_ordinary_ttls_and_its_202_is_unconfirmed(self, client, key):
-        ttls, statuses = [], [202, 202, 201, 201, 201]
+        ttls = []
+        statuses = [202, 202, 201, 201, 201]
 
         def respond(method, path):
             if method == "PUT":
@@ -267,7 +272,8 @@ class Requests(Case):
             await self.error_of("unconfirmed", client(url, timeout=1).put, key, 1)
 
     def test_a_wait_in_a_session_is_current_unless_it_accepts_the_own_copy(self):
-        modes, encode = [], repram._sessions.poll_call
+        modes = []
+        encode = repram._sessions.poll_call
         spy = mock.patch("repram._sessions.poll_call", lambda *given: modes.append(encode(*given)[5]) or encode(*given))
         with spy, sessions_only(), connect(URLS) as client:
             for quorum, expected in ((None, 1), (False, 0)):

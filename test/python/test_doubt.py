@@ -181,12 +181,15 @@ class EndedLeases(unittest.TestCase):
             return self.respond(method, path)
 
         # The first call goes alone.
-        lists, self.answers = [], [refusal("task_requeued")]
+        lists = []
+        self.answers = [refusal("task_requeued")]
         with served(stand_in(respond)) as self.url:
             self.assertEqual((asyncio.run(finish()), len(lists)), ([False] * 3, 1))
 
     def test_an_earlier_call_counts_only_if_it_may_have_worked(self):
-        in_doubt, refused, lost = [UNKNOWN, refusal("forbidden")], [refusal("forbidden")], [refusal("lease_lost")]
+        in_doubt = [UNKNOWN, refusal("forbidden")]
+        refused = [refusal("forbidden")]
+        lost = [refusal("lease_lost")]
         for verb, first, second, expected in [
             ("done", refused, lost, False),
             ("done", in_doubt, lost, True),
@@ -195,7 +198,8 @@ class EndedLeases(unittest.TestCase):
             ("retry", in_doubt, [UNKNOWN, *lost], "outcome_unknown"),
         ]:
             with self.subTest(verb, first=first, second=second):
-                task, self.answers = self.jobs.take(), list(first)
+                task = self.jobs.take()
+                self.answers = list(first)
                 self.assertRaises(ClientError, getattr(task, verb))
                 self.answers = list(second)
                 self.assertEqual(outcome_of(task.done), expected)

@@ -38,7 +38,8 @@ class Secrets(unittest.TestCase):
                 self.found_in(REPRAM_VALUE_SECRET_FILE=str(file))
 
     def test_explains_an_invalid_secret_without_showing_it(self):
-        text, file = "REPRAM_VALUE_SECRET", "REPRAM_VALUE_SECRET_FILE"
+        text = "REPRAM_VALUE_SECRET"
+        file = "REPRAM_VALUE_SECRET_FILE"
         for words, options, environment in (
             ("check that the variable is set", {"secret": None}, {text: SECRET}),
             ("check that the variable is set", {"secret": [SECRET, None]}, {}),
@@ -103,7 +104,10 @@ class Encryption(unittest.TestCase):
         self.assertEqual((entry.json(), entry.encrypted), (2, True))
 
     def test_encrypts_every_write_with_a_fresh_nonce(self):
-        client, plain, key, nonces = self.client(SECRET), self.client(False), "secret/" + ODD, set()
+        client = self.client(SECRET)
+        plain = self.client(False)
+        key = "secret/" + ODD
+        nonces = set()
         for write in (client.create, client.put, client.put, lambda *given: client.replace(*given, etag="*")):
             write(key, ["hidden"])
             stored = plain.get_bytes(key, quorum=True)
@@ -116,7 +120,8 @@ class Encryption(unittest.TestCase):
         self.assertEqual([change.size for change in client.watch("secret/", existing=True, timeout=0)], [54])
 
     def test_every_read_decrypts_or_raises(self):
-        client, plain = self.client(SECRET), self.client(False)
+        client = self.client(SECRET)
+        plain = self.client(False)
         plain.put("read/plain", "1")
         self.assertFalse(plain.get_entry("read/plain").encrypted)
         self.client(OTHER_SECRET).put("read/other", "1")
@@ -176,7 +181,9 @@ class Encryption(unittest.TestCase):
                 self.assertIsNone(client.get("found encrypted", quorum=True))
 
     def test_encrypts_tasks_and_sets_unreadable_ones_aside(self):
-        stop, seen, errors = threading.Event(), [], []
+        stop = threading.Event()
+        seen = []
+        errors = []
         with connect(URLS, secret=SECRET) as client, connect(URLS) as plain:
             self.assertRaisesRegex(repram.BadUsage, "encrypts cannot increment", client.increment, "n")
             jobs = client.queue("secret")

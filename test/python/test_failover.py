@@ -73,7 +73,8 @@ class CutOff(unittest.TestCase):
             over.set()
 
     def test_renews_a_claim_on_another_node_if_its_node_gets_no_majority(self):
-        majority, over = connect(URLS[1]), threading.Event()
+        majority = connect(URLS[1])
+        over = threading.Event()
 
         def respond(*_):
             over.wait()
@@ -91,7 +92,8 @@ class CutOff(unittest.TestCase):
 
     def test_watch_reports_a_key_that_was_deleted_during_a_failover(self):
         listed = {"key": "py-gone/k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
-        page, hello = json.dumps({"keys": [listed]}), 'data: {"id": 1, "kind": "hello"}\n\n'
+        page = json.dumps({"keys": [listed]})
+        hello = 'data: {"id": 1, "kind": "hello"}\n\n'
         with served(stand_in(lambda _, path: (200, {}, page if path.startswith("/v1/keys") else hello))) as first:
             change = next(connect([first, URLS[1]]).watch("py-gone/", timeout=10))
         self.assertEqual((change.kind, change.key), ("deleted", "py-gone/k"))
@@ -165,7 +167,8 @@ class CutOff(unittest.TestCase):
 
     def test_watch_gets_its_first_listing_from_another_node(self):
         listed = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
-        pages, hello = [[listed]], (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')
+        pages = [[listed]]
+        hello = (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')
 
         def failing(_, path):
             return hello if path.startswith("/v1/watch") else (500, {}, "")
@@ -185,7 +188,8 @@ class CutOff(unittest.TestCase):
 
         def check(first_change):
             # Only a stream that is open during the first listing sees the delete.
-            is_watched, has_failed = threading.Event(), threading.Event()
+            is_watched = threading.Event()
+            has_failed = threading.Event()
 
             def failing(_, path):
                 if path.startswith("/v1/watch") and not has_failed.is_set():
@@ -217,7 +221,8 @@ class CutOff(unittest.TestCase):
 class KilledNode(unittest.IsolatedAsyncioTestCase):
     async def test_both_clients_fail_over_to_the_next_node(self):
         urls = [URLS[2], *URLS[:2]]
-        client, async_client = connect(urls), connect_async(urls)
+        client = connect(urls)
+        async_client = connect_async(urls)
         self.addCleanup(client.close)
         self.addAsyncCleanup(async_client.close)
         client.put("before", "x")
@@ -303,7 +308,8 @@ class HungNode(unittest.TestCase):
                     self.assertEqual(list(client.watch("deadline", timeout=0.05)), [])
 
         def use(make, call):
-            client, moved = make([URLS[2], silent, URLS[0]]), threading.Event()
+            client = make([URLS[2], silent, URLS[0]])
+            moved = threading.Event()
             nodes = client._calls.nodes
             # This is about later calls. A first call asks all nodes for their cluster.
             nodes.identities.is_chosen = True

@@ -22,7 +22,8 @@ class Lines(unittest.TestCase):
 
     def work(self, count, fn=lambda _: None, concurrency=1, rewrite=lambda path: path, loses=lambda _: False):
         """Runs `count` tasks through a proxy, each in its first attempt. Returns the paths of the requests."""
-        paths, attempts = [], []
+        paths = []
+        attempts = []
 
         def run(task):
             fn(task)
@@ -40,8 +41,11 @@ class Lines(unittest.TestCase):
         return paths
 
     def test_serves_claims_in_order(self):
-        order, arrived = [], [threading.Event() for _ in range(4)]
-        own, wait, follow = threading.local(), repram._claims._Waiter.wait, repram._claims._Waiter._follow
+        order = []
+        arrived = [threading.Event() for _ in range(4)]
+        own = threading.local()
+        wait = repram._claims._Waiter.wait
+        follow = repram._claims._Waiter._follow
 
         def claim(number, event):
             own.event = event
@@ -63,7 +67,8 @@ class Lines(unittest.TestCase):
         self.assertEqual(order, [0, 1, 2, 3, 4])
 
     def test_delayed_requests_and_cancelled_calls_keep_the_order(self):
-        order, requests = [], itertools.count()
+        order = []
+        requests = itertools.count()
 
         def delay(path):
             if ("in_line" in path or path.startswith("/v1/turn")) and next(requests) % 2 == 0:
@@ -100,7 +105,8 @@ class Lines(unittest.TestCase):
             self.assertTrue(first.result().held)
 
     def test_refused_callers_do_not_wait_for_each_other(self):
-        attempts, together = itertools.count(), threading.Barrier(3, timeout=60)
+        attempts = itertools.count()
+        together = threading.Barrier(3, timeout=60)
 
         def respond(*_):
             if next(attempts) > 0:
@@ -120,7 +126,8 @@ class Lines(unittest.TestCase):
             asyncio.run(main(url))
 
     def test_claims_without_a_line(self):
-        held, paths = self.client.claim(self.name), []
+        held = self.client.claim(self.name)
+        paths = []
 
         def rewrite(path):
             paths.append(path)
@@ -150,7 +157,9 @@ class Lines(unittest.TestCase):
             self.assertEqual(task.attempts, 1)
 
     def test_one_take_waits_and_all_slots_fill(self):
-        waiting, counts, take = set(), [], repram._task_lease.TaskLease.take
+        waiting = set()
+        counts = []
+        take = repram._task_lease.TaskLease.take
 
         async def spy(lease, make, wait, limits):
             if wait:
@@ -162,7 +171,8 @@ class Lines(unittest.TestCase):
                 waiting.discard(lease)
 
         async def main():
-            full, running = asyncio.Event(), []
+            full = asyncio.Event()
+            running = []
 
             async def run(task):
                 running.append(task)

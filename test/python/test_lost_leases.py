@@ -21,7 +21,8 @@ LOSSES = {
 @contextmanager
 def node(status, code):
     """Yields the URL of a node that refuses all calls on its first task, and the ids of the tasks that it finishes."""
-    tasks, finished = iter([("first", 1), ("second", 3600)]), []
+    tasks = iter([("first", 1), ("second", 3600)])
+    finished = []
 
     def respond(_method, path):
         if "/take" in path:
@@ -50,7 +51,8 @@ class Workers(unittest.TestCase):
 
     def work_in_threads(self, url):
         """The first task hangs until `work` has returned."""
-        ended, threads = threading.Event(), []
+        ended = threading.Event()
+        threads = []
 
         def run(task):
             threads.append(threading.current_thread())

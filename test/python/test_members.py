@@ -30,7 +30,8 @@ class Member:
     """A stand-in that tells clients its `members`. It answers a read with its own URL."""
 
     def __init__(self, stack: ExitStack):
-        self.cluster, self.enclave = "ours", "default"
+        self.cluster = "ours"
+        self.enclave = "default"
         self.members: List[Member] = [self]
         self.requests: List[Request] = []
         self.is_dead = self.is_draining = self.is_cut_off = False
@@ -64,7 +65,8 @@ class Member:
     def respond(self, request: Request) -> Tuple[int, Dict[str, object]]:
         self.requests.append(request)
         headers: Dict[str, object] = {"X-REPRAM-Cut-Off": "true"} if self.is_cut_off else {}
-        place, addresses = f"{self.cluster} {self.enclave}", [member.address for member in self.members]
+        place = f"{self.cluster} {self.enclave}"
+        addresses = [member.address for member in self.members]
         tag = str(zlib.crc32(repr((place, addresses)).encode()))
         if request.tag not in (None, tag):
             headers["X-REPRAM-Members"] = " ".join([tag, place, self.address, *addresses])
@@ -73,7 +75,8 @@ class Member:
         if self.is_draining:
             return 503, {**headers, "Retry-After": 1}
         if request.path == HEALTH or request.method == "PUT":
-            headers["X-REPRAM-Cluster-Id"], headers["X-REPRAM-Enclave"] = self.cluster, self.enclave
+            headers["X-REPRAM-Cluster-Id"] = self.cluster
+            headers["X-REPRAM-Enclave"] = self.enclave
             headers["X-REPRAM-Time"] = int(1000 * time.time())
         if request.method == "PUT":
             return (202 if self.is_cut_off else 201), {**headers, "X-Original-TTL": 300}
@@ -122,7 +125,8 @@ class Learning(StandIns):
         self.assertEqual(client.get("k"), self.b.url)
         self.a.is_dead = False
         self.assertEqual(client.get("k"), self.b.url)
-        self.b.is_dead, self.c.is_dead = True, False
+        self.b.is_dead = True
+        self.c.is_dead = False
         self.assertEqual(client.get("k"), self.a.url)
 
     def test_a_write_outlasts_a_pause_of_the_last_member(self) -> None:
@@ -157,7 +161,8 @@ class Learning(StandIns):
             for call in (client.get, client.exists, lambda key, **options: client.put(key, 1, **options)):
                 self.assertRaises(repram.ClientError, call, "local", quorum=False)
             self.assertEqual(client.get("k"), self.b.url)
-        self.a.is_dead, self.a.is_cut_off = False, True
+        self.a.is_dead = False
+        self.a.is_cut_off = True
         self.assertEqual(client.get("local", quorum=False), self.a.url)
         self.assertEqual(client.get("k"), self.b.url)
         self.assertFalse(any("local" in request.path for request in self.b.requests))
@@ -166,16 +171,19 @@ class Learning(StandIns):
         client = self.client(self.a.url, self.c.url)
         self.a.is_cut_off = True
         self.assertEqual(client.get("k"), self.c.url)
-        self.a.is_cut_off, self.c.is_dead = False, True
+        self.a.is_cut_off = False
+        self.c.is_dead = True
         self.assertEqual(client.get("k"), self.a.url)
         self.assertEqual(self.b.requests, [])
 
     def test_learns_from_a_node_that_drains(self) -> None:
-        self.a.is_draining, self.a.members = True, [self.b]
+        self.a.is_draining = True
+        self.a.members = [self.b]
         self.assertEqual(self.client().get("k"), self.b.url)
 
     def test_learns_from_a_redirect(self) -> None:
-        self.a.successor, self.a.members = self.b, [self.b]
+        self.a.successor = self.b
+        self.a.members = [self.b]
         client = self.client()
         self.a.is_dead = True
         self.assertEqual(client.get("k"), self.b.url)
@@ -199,7 +207,8 @@ class Learning(StandIns):
 
     def test_learns_nothing_through_another_port_or_address(self) -> None:
         for address in ("127.0.0.1:1", self.a.address.replace("127.0.0.1", "127.0.0.2")):
-            self.a.address, self.a.is_dead = address, False
+            self.a.address = address
+            self.a.is_dead = False
             self.assert_stays(self.client())
         self.assertEqual(self.b.requests + self.c.requests, [])
 
@@ -230,7 +239,8 @@ class Learning(StandIns):
 
     def test_checks_a_member_without_the_token(self) -> None:
         client = self.client(token="secret", discover=True)
-        self.a.is_dead, self.c.cluster = True, "other"
+        self.a.is_dead = True
+        self.c.cluster = "other"
         self.assertEqual(client.get("k"), self.b.url)
         self.assertEqual(
             {(one.path == HEALTH, one.has_token) for one in self.b.requests}, {(True, False), (False, True)}
@@ -239,7 +249,8 @@ class Learning(StandIns):
 
     def test_needs_our_cluster_and_enclave(self) -> None:
         client = self.client()
-        self.b.cluster, self.c.enclave = "other", "other"
+        self.b.cluster = "other"
+        self.c.enclave = "other"
         self.assert_stays(client)
 
     def test_warns_once_if_no_url_is_a_member_and_forgets_old_members(self) -> None:
@@ -255,7 +266,9 @@ class Learning(StandIns):
 
     def test_keeps_its_list_if_the_new_one_is_empty(self) -> None:
         client = self.client()
-        self.a.is_draining, self.a.members, self.c.is_dead = True, [], True
+        self.a.is_draining = True
+        self.a.members = []
+        self.c.is_dead = True
         self.assertEqual(client.get("k"), self.b.url)
 
     def test_an_offline_write_counts_as_a_first_try_with_one_url(self) -> None:
@@ -280,7 +293,9 @@ class Learning(StandIns):
 
 class Strays(StandIns):
     def restart_alone(self, member: Member) -> None:
-        member.is_dead, member.cluster, member.members = False, "new", [member]
+        member.is_dead = False
+        member.cluster = "new"
+        member.members = [member]
 
     def test_a_retired_machine_does_not_win_the_client_back(self) -> None:
         client = self.client()
@@ -331,7 +346,8 @@ class Strays(StandIns):
 
     def test_follows_a_merge_that_reaches_its_own_node_first(self) -> None:
         client = self.client()
-        self.a.cluster, self.c.is_dead = "merged", True
+        self.a.cluster = "merged"
+        self.c.is_dead = True
         self.assertEqual(client.get("k"), self.b.url)
         self.b.cluster = "merged"
         self.assertEqual(client.get("k"), self.b.url)

@@ -17,7 +17,8 @@ from support import URLS, dials_of, served, sessions_only, stand_in
 
 def refusing_at_first(client, count):
     """Refuses the client's next `count` connections."""
-    dial, refusals = client._calls.nodes.connections.dial, iter(range(count))
+    dial = client._calls.nodes.connections.dial
+    refusals = iter(range(count))
 
     async def refusing(*given):
         if next(refusals, None) is not None:
@@ -49,7 +50,8 @@ class Outages(unittest.TestCase):
             "wait": lambda client: client.wait(name),
         }
         for kind, call in calls.items():
-            began, answers = time.monotonic(), iter([False, False, False])
+            began = time.monotonic()
+            answers = iter([False, False, False])
             with self.subTest(kind), connect(URLS[0], timeout=1) as client:
                 with stalling(client, lambda answers=answers: next(answers, True)):
                     self.assertTrue(call(client))
@@ -76,7 +78,9 @@ class Outages(unittest.TestCase):
         asyncio.run(main(secrets.token_hex(8)))
 
     def test_a_claim_that_ends_during_a_stall_frees_its_lock_afterwards(self):
-        key, is_over, refusals = secrets.token_hex(8), threading.Event(), threading.Semaphore(0)
+        key = secrets.token_hex(8)
+        is_over = threading.Event()
+        refusals = threading.Semaphore(0)
         with connect(URLS[0]) as client, connect(URLS[0]) as other:
             ask = client._calls.nodes.ask
 
@@ -127,7 +131,9 @@ class Outages(unittest.TestCase):
             self.assertEqual([value.result().text(), task.result(), outcome.result().state], ["late", None, "done"])
 
     def test_many_overrun_waits_share_their_check_for_a_majority(self):
-        mark, probes, over = {"X-REPRAM-Cut-Off": "true"}, [], threading.Event()
+        mark = {"X-REPRAM-Cut-Off": "true"}
+        probes = []
+        over = threading.Event()
 
         def respond(method, path):
             probes.append(path) if method == "HEAD" else over.wait()
@@ -147,7 +153,8 @@ class Outages(unittest.TestCase):
         self.assertLess(len(probes), 20)
 
     def test_waits_give_up_while_a_node_that_is_cut_off_holds_every_call(self):
-        mark, over = {"X-REPRAM-Cut-Off": "true"}, threading.Event()
+        mark = {"X-REPRAM-Cut-Off": "true"}
+        over = threading.Event()
 
         def respond(*_):
             over.wait()
@@ -173,10 +180,13 @@ class Outages(unittest.TestCase):
         self.assertEqual(["no majority" in str(error) for error in errors], [True] * 5)
 
     def test_a_claim_that_overruns_its_wait_gives_up_only_without_a_majority(self):
-        mark, written = {"X-REPRAM-Cut-Off": "true"}, {"X-Fencing-Number": 1, "X-Original-TTL": 600, "ETag": '"1"'}
+        mark = {"X-REPRAM-Cut-Off": "true"}
+        written = {"X-Fencing-Number": 1, "X-Original-TTL": 600, "ETag": '"1"'}
 
         def run(read_status):
-            reads, freed, over = threading.Semaphore(0), threading.Event(), threading.Event()
+            reads = threading.Semaphore(0)
+            freed = threading.Event()
+            over = threading.Event()
 
             def respond(method, _):
                 if method == "PUT":
@@ -198,7 +208,9 @@ class Outages(unittest.TestCase):
         self.assertEqual([run(503), run(404)], ["freed", True])
 
     def test_a_take_gives_up_without_a_majority_and_releases_its_task_afterwards(self):
-        mark, is_back, released = {"X-REPRAM-Cut-Off": "true"}, threading.Event(), threading.Event()
+        mark = {"X-REPRAM-Cut-Off": "true"}
+        is_back = threading.Event()
+        released = threading.Event()
 
         def respond(_, path):
             if is_back.is_set() and "/release" in path:
@@ -213,7 +225,8 @@ class Outages(unittest.TestCase):
             self.assertTrue(released.wait(60))
 
     def test_the_repeats_of_a_take_in_doubt_share_one_timeout(self):
-        ends, run = [], repram._retries.Retries.run
+        ends = []
+        run = repram._retries.Retries.run
 
         async def stalled(retries):
             if not retries._call.is_take:
@@ -234,7 +247,8 @@ class Outages(unittest.TestCase):
         self.assertAlmostEqual(*ends, delta=1.5)
 
     def test_a_poll_is_repeated_if_its_new_connection_is_dropped(self):
-        polls, over = iter(range(100)), threading.Event()
+        polls = iter(range(100))
+        over = threading.Event()
 
         def respond(*_):
             if next(polls) == 0:
@@ -283,7 +297,8 @@ class Outages(unittest.TestCase):
     def test_a_claim_is_released_when_its_node_is_back(self):
         with connect(URLS[0]) as client:
             claim = client.claim(secrets.token_hex(8), 60)
-            ask, refusals = client._calls.nodes.ask, iter(range(10))
+            ask = client._calls.nodes.ask
+            refusals = iter(range(10))
 
             async def restarting(*given):
                 if next(refusals, None) is not None:
@@ -295,7 +310,10 @@ class Outages(unittest.TestCase):
             self.assertIsNone(client.get(claim.key, quorum=True))
 
     def test_a_stopped_worker_gives_its_reports_one_timeout(self):
-        stop, over, errors, reports = threading.Event(), threading.Event(), [], []
+        stop = threading.Event()
+        over = threading.Event()
+        errors = []
+        reports = []
         task = {"id": "a", "value": "", "attempts": 1, "max_attempts": 3, "fence": 1, "lease": 600, "waited_ms": 0}
 
         def respond(_, path):

@@ -35,8 +35,12 @@ class Outcomes(Case):
         return subprocess.run([sys.executable, "-Bc", start + text], cwd=FOLDER, timeout=20, check=False)
 
     def test_an_error_names_its_causes(self):
-        outer, middle, inner = RuntimeError("a"), ValueError("b"), OSError("c")
-        outer.__cause__, middle.__context__, inner.__cause__ = middle, inner, outer
+        outer = RuntimeError("a")
+        middle = ValueError("b")
+        inner = OSError("c")
+        outer.__cause__ = middle
+        middle.__context__ = inner
+        inner.__cause__ = outer
         self.assertEqual(self.stored(outer), "RuntimeError: a; caused by: ValueError: b; while handling: OSError: c")
         middle.__suppress_context__ = True
         self.assertEqual(self.stored(middle), "ValueError: b")
@@ -51,7 +55,8 @@ class Outcomes(Case):
             self.assertEqual(self.jobs.wait(id).error, text)
 
     def test_work_reports_whatever_its_function_does(self):
-        stop, errors = threading.Event(), []
+        stop = threading.Event()
+        errors = []
         functions = {
             "KeyError: 1": lambda: {}[1],
             "SystemExit": sys.exit,
@@ -178,7 +183,8 @@ class FullNode(Case):
         self.client.put("filler", "x" * 975_000)
 
     def test_work_waits_for_room(self):
-        stop, errors = threading.Event(), []
+        stop = threading.Event()
+        errors = []
 
         def run(task):
             if task.id == self.ids[-1]:

@@ -46,7 +46,8 @@ class Proxies(unittest.TestCase):
             with connect(url) as client:
                 client.put("early//a", "x")
                 self.assertEqual(client.get("early//a"), "x")
-        path, query = "/v1/data/early%2F%2Fa", "?current=true"
+        path = "/v1/data/early%2F%2Fa"
+        query = "?current=true"
         self.assertEqual(seen, ["/v1/data/?key=early%2F%2Fa", "/v1/data/.%2F", path, path + query])
         with served(way_to_node(path=lambda path: normalized(without_query_keys(path)))) as url:
             with connect(url) as client, self.assertRaisesRegex(repram.Refused, "cannot take this key"):

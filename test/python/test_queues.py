@@ -67,7 +67,8 @@ class Queues(unittest.TestCase):
             self.assertRaises(repram.OutcomeUnknown, connect(url, timeout=1).queue("q").add, "x")
 
     def test_skips_a_lease_that_ran_out_and_notices_a_lost_one(self):
-        leases, verbs = [3, 0], []
+        leases = [3, 0]
+        verbs = []
 
         def respond(_, path):
             verbs.append(path.split("?")[0].split("/")[-1])
@@ -106,7 +107,8 @@ class Queues(unittest.TestCase):
             self.assertEqual(jobs.stats().set_aside, 0)
 
     def test_work_retries_and_finishes_its_tasks_after_ctrl_c(self):
-        both, interrupted = threading.Barrier(2, timeout=20), threading.Event()
+        both = threading.Barrier(2, timeout=20)
+        interrupted = threading.Event()
 
         def interrupt(*_):
             interrupted.set()
@@ -160,7 +162,8 @@ class AsyncQueues(unittest.IsolatedAsyncioTestCase):
         self.jobs = client.queue(self._testMethodName)
 
     async def test_idle_workers_block_no_other_call(self):
-        stop, errors = asyncio.Event(), []
+        stop = asyncio.Event()
+        errors = []
 
         async def run(task):
             if task.attempts == 1:

@@ -58,7 +58,8 @@ class Policy(unittest.TestCase):
 class OldAdds(unittest.TestCase):
     def repeats_after(self, seconds, id=None):
         """The node loses an answer while the client is paused. Only the node's clock counts that pause."""
-        pauses, added = [], []
+        pauses = []
+        added = []
 
         class Node(stand_in(None)):
             def do_POST(self):
@@ -95,7 +96,9 @@ def numbers(text):
 class Serials(unittest.TestCase):
     def test_oldest_is_the_lowest_open_serial_on_the_key(self):
         ids = _request_ids.RequestIds()
-        first, other, second = ids.open("a"), ids.open("b"), ids.open("a")
+        first = ids.open("a")
+        other = ids.open("b")
+        second = ids.open("a")
         self.assertRegex(second.text(7), r"^[\w-]{16}\.2\.1\.7$")
         self.assertEqual(numbers(other.text(None)), [2, 2])
         first.close()
@@ -105,7 +108,8 @@ class Serials(unittest.TestCase):
         self.assertEqual(numbers(ids.open("a").text(None)), [4, 4])
 
     def test_threads_never_share_a_serial_or_pass_an_open_call(self):
-        ids, oldest = _request_ids.RequestIds(), set()
+        ids = _request_ids.RequestIds()
+        oldest = set()
 
         def call(_):
             id = ids.open("a")
@@ -136,7 +140,8 @@ class Serials(unittest.TestCase):
 @contextmanager
 def lossy(**options):
     """Yields a URL for the first node, a list of methods whose next response is lost, and the requests."""
-    losses, seen = [], []
+    losses = []
+    seen = []
     way = way_to_node(lambda method: method in losses and not losses.remove(method), seen=seen, **options)
     with served(way) as url:
         yield url, losses, seen
@@ -144,7 +149,8 @@ def lossy(**options):
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.key, patient = secrets.token_hex(8), patience()
+        self.key = secrets.token_hex(8)
+        patient = patience()
         patient.__enter__()
         self.addCleanup(patient.__exit__, None, None, None)
 

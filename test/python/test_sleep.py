@@ -32,7 +32,8 @@ class Sleep(unittest.TestCase):
 
     def sleep_in_next_wait(self, is_due):
         """The sleep starts and ends inside a wait for a socket, as a real sleep almost always does."""
-        waited, is_over = repram._clock.CallClock.waited, []
+        waited = repram._clock.CallClock.waited
+        is_over = []
 
         def late(clock, began, seconds):
             if is_due() and not is_over:

@@ -72,10 +72,13 @@ class Lists(unittest.TestCase):
 
     def work_together(self, count, loses=lambda path: False, **options):
         """Adds and runs tasks with asyncio. Returns each run's value and attempt, the errors, and the calls' verbs."""
-        runs, errors, seen = [], [], []
+        runs = []
+        errors = []
+        seen = []
 
         async def main(url):
-            stop, full = asyncio.Event(), asyncio.Event()
+            stop = asyncio.Event()
+            full = asyncio.Event()
 
             async def run(task):
                 runs.append((task.json(), task.attempts))
@@ -218,7 +221,8 @@ class Attempts(unittest.TestCase):
                 self.assertCountEqual(singles, [result.id for result in results])
 
     def test_cancelling_one_add_leaves_the_others_of_its_list(self):
-        arrived, cancelled = threading.Event(), threading.Event()
+        arrived = threading.Event()
+        cancelled = threading.Event()
 
         async def cancel(adds):
             await asyncio.to_thread(arrived.wait, 20)

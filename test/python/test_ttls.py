@@ -75,7 +75,8 @@ class Presences(unittest.IsolatedAsyncioTestCase):
             self.assertEqual([presence.end(), client.get("ended")], [False, "same"])
 
     async def test_end_waits_for_the_renewal_in_flight_and_precedes_later_writes(self):
-        stored, put = threading.Event(), Calls.put
+        stored = threading.Event()
+        put = Calls.put
 
         async def answered_late(calls, *arguments, **options):
             written = await put(calls, *arguments, **options)

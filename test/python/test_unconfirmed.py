@@ -48,7 +48,8 @@ class Repeats(unittest.TestCase):
         self.assertEqual(["failover=true" in path for path in paths], [False, False, True, False])
 
     def test_an_unconfirmed_write_waits_for_a_majority_and_is_repeated_only_then(self):
-        methods, answers = [], iter([PENDING, (503, {"Retry-After": 1}, ""), (404, {}, ""), CONFIRMED])
+        methods = []
+        answers = iter([PENDING, (503, {"Retry-After": 1}, ""), (404, {}, ""), CONFIRMED])
         handler = stand_in(lambda method, _: methods.append(method) or next(answers))
         with patience(), served(handler) as url, connect(url) as client:
             self.assertTrue(client.put("k", "v").quorum)
@@ -95,7 +96,8 @@ class Deletes(unittest.TestCase):
         self.assertAlmostEqual(deletes[0][0], 3600, delta=60)
 
     def test_counts_a_cancelled_write(self):
-        arrived, released = threading.Event(), threading.Event()
+        arrived = threading.Event()
+        released = threading.Event()
 
         def hold():
             arrived.set()
@@ -116,7 +118,9 @@ class Deletes(unittest.TestCase):
         self.assertAlmostEqual(deletes[0][0], 900, delta=60)
 
     def test_counts_a_renewal_that_stop_interrupts(self):
-        writes, arrived, released = [], threading.Event(), threading.Event()
+        writes = []
+        arrived = threading.Event()
+        released = threading.Event()
 
         def hold_renewals():
             writes.append(None)

@@ -51,7 +51,8 @@ class Updates(unittest.IsolatedAsyncioTestCase):
             self.assertEqual(sorted(counts), list(range(1, 31)))
 
     def test_threads_of_one_client_take_turns(self):
-        client, fn = self.client(), mock.Mock(side_effect=increment)
+        client = self.client()
+        fn = mock.Mock(side_effect=increment)
         with ThreadPoolExecutor(10) as pool:
             list(pool.map(lambda _: client.update("turns", fn), range(20)))
         self.assertEqual(fn.call_count, 20)
@@ -79,7 +80,8 @@ class Updates(unittest.IsolatedAsyncioTestCase):
                 client.update("k", lambda _: client.update("k", increment))
 
     async def test_waiting_updates_share_a_read_until_one_writes(self):
-        methods, seen = [], []
+        methods = []
+        seen = []
         with served(way_to_node(methods.append)) as url:
             async with connect_async(url) as client:
                 looks = [client.update("flood", seen.append) for _ in range(100)]
@@ -88,7 +90,8 @@ class Updates(unittest.IsolatedAsyncioTestCase):
         self.assertLess(len(methods), 10)
 
     async def test_an_update_never_uses_a_read_from_before_its_call(self):
-        later, seen = [], []
+        later = []
+        seen = []
 
         async def change(_):
             self.client().create("fresh", 1)
@@ -110,7 +113,9 @@ class Updates(unittest.IsolatedAsyncioTestCase):
             await ahead
 
     async def test_tasks_take_turns_and_may_be_cancelled(self):
-        client, calls, started = connect_async(URLS[0]), [], asyncio.Event()
+        client = connect_async(URLS[0])
+        calls = []
+        started = asyncio.Event()
         self.addAsyncCleanup(client.close)
 
         async def hang(_):

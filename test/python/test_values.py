@@ -150,7 +150,9 @@ class Values(unittest.TestCase):
         self.assertIsNone(self.repram.get("closed", quorum=True))
 
     def test_explains_invalid_arguments(self):
-        put, delete, nested = self.repram.put, self.repram.delete, []
+        put = self.repram.put
+        delete = self.repram.delete
+        nested = []
         for _ in range(200_000):
             nested = [nested]
         for words, call in {
@@ -238,7 +240,8 @@ class Values(unittest.TestCase):
         self.assertEqual(len(paths), 5)
 
     def test_work_reports_a_block_once_even_after_another_error(self):
-        down, block = repram.NotReachable("down"), repram.Busy("", 503, "this key is blocked for 60 min", True, 3600)
+        down = repram.NotReachable("down")
+        block = repram.Busy("", 503, "this key is blocked for 60 min", True, 3600)
         block.code = "blocked"
         errors = []
         faults = [down] * 3 + [block] * 6 + [repram.BadUsage("ends the work")] * 3

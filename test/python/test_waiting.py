@@ -80,7 +80,8 @@ def session_server(greeting=b""):
 def waits_of(other):
     """Returns each kind of wait, with the call that ends it."""
     name = secrets.token_hex(8)
-    held, jobs = other.claim(f"{name}/claim", 60), other.queue(f"{name}-ends", result_ttl=600)
+    held = other.claim(f"{name}/claim", 60)
+    jobs = other.queue(f"{name}-ends", result_ttl=600)
     jobs.add("", id="a")
     return [
         (lambda client: client.wait(name, 50), lambda: other.put(name, 1)),
@@ -120,7 +121,8 @@ class Waits(unittest.TestCase):
             list(threads.map(self.leave, cases))
 
     def test_a_watch_leaves_a_silent_node(self):
-        name, listening = secrets.token_hex(8), threading.Event()
+        name = secrets.token_hex(8)
+        listening = threading.Event()
         self.other.put(f"{name}/first", 1)
 
         def watch(client):
@@ -134,7 +136,8 @@ class Waits(unittest.TestCase):
     @mock.patch("repram._waiting.WAIT", 50)
     def test_a_session_leaves_a_silent_node(self):
         wait, end = waits_of(self.other)[1]
-        sent, send = threading.Event(), repram._websocket.WebSocket.send
+        sent = threading.Event()
+        send = repram._websocket.WebSocket.send
         with sessions_only(), mock.patch("repram._websocket.WebSocket.send", lambda *it: sent.set() or send(*it)):
             self.leave((wait, lambda frozen: (sent.wait(40), frozen.set(), end())))
 
@@ -177,7 +180,8 @@ class Waits(unittest.TestCase):
 
     @mock.patch("repram._waiting.MAX_CALLS", 2)
     def test_slow_takes_do_not_hold_up_a_wait_for_a_value(self):
-        taking, over = threading.Event(), threading.Event()
+        taking = threading.Event()
+        over = threading.Event()
 
         def respond(method, _):
             if method == "POST":
@@ -290,7 +294,8 @@ class Sockets(unittest.TestCase):
         refused = mock.patch("repram._websocket.WebSocket.shake_hands", side_effect=OSError)
         with sessions_only(), refused as handshakes, ThreadPoolExecutor() as threads:
             for wait, end in waits_of(self.client):
-                paused, ended = threading.Event(), threading.Event()
+                paused = threading.Event()
+                ended = threading.Event()
                 with mock.patch("repram._waiting.Wait.pause_until") as pause:
                     pause.side_effect = lambda _, paused=paused, ended=ended: paused.set() or ended.wait(60)
                     waiting = threads.submit(wait, self.client)
@@ -302,7 +307,8 @@ class Sockets(unittest.TestCase):
 
     @mock.patch("repram._sessions._MAX_HELD", 100)
     def test_many_waits_share_few_sockets(self):
-        held, hold = set(), repram._waiting.Wait.hold
+        held = set()
+        hold = repram._waiting.Wait.hold
 
         async def main():
             all_held = asyncio.Event()
@@ -325,7 +331,8 @@ class Sockets(unittest.TestCase):
             with self.assertRaisesRegex(repram.ClientError, "closed"):
                 await closed
 
-        sockets, counts = [], []
+        sockets = []
+        counts = []
 
         class Counted(socket.socket):
             def __init__(self, *given, **named):

@@ -35,7 +35,9 @@ class Add:
 
     def __init__(self, queue: QueueCalls, task: NewTask):
         self._queue = queue = queue.exactly(task.exact_ttl)
-        calls, plain, request_id = queue.calls, body_of(task.value), secrets.token_hex(16)
+        calls = queue.calls
+        plain = body_of(task.value)
+        request_id = secrets.token_hex(16)
         self.id = request_id if task.id is None else task.id
         utf8("option 'id'", self.id)
         self.body = calls.encrypted(queue.key_of(self.id), plain)
@@ -69,7 +71,8 @@ class Add:
     async def repeat(self, earlier: Optional[EarlierAttempt]) -> Added:
         """`earlier` is set if the request that has carried this task may have added it."""
         call = self._call()
-        call.earlier, call.is_in_doubt = earlier, earlier is not None
+        call.earlier = earlier
+        call.is_in_doubt = earlier is not None
         return self.result_in(await self._queue.settle(call, self.doubt_text))
 
     def _call(self) -> Call:
@@ -80,7 +83,8 @@ class Add:
     def result_in(self, answer: Answer) -> Added:
         result = json.loads(answer.body)
         if result["added"]:
-            check, name = self._queue.calls.ttl_warnings.check, f"{self._queue.name}/{self.id}"
+            check = self._queue.calls.ttl_warnings.check
+            name = f"{self._queue.name}/{self.id}"
             check("task", name, self._ttl, result["ttl"])
             check("result", name, self._result_ttl, result.get("result_ttl", 0))
             check("limit", name, self._time_limit, result.get("time_limit", 0))

@@ -87,7 +87,9 @@ class TaskList:
         return EarlierAttempt(error, self._age, self.call.deadline)
 
     def _outcome_of(self, result: Any) -> Outcome:
-        status, words, headers = result["status"], result.get("error", ""), {"x-repram-node": ""}
+        status = result["status"]
+        words = result.get("error", "")
+        headers = {"x-repram-node": ""}
         if status in (200, 201):
             return Answer(status, headers, json.dumps(result).encode())
         code = code_of_refusal(status, result.get("code"))
@@ -134,13 +136,15 @@ class _Batch:
     async def _send(self) -> None:
         # An eager task factory would start this before the first caller has joined.
         await asyncio.sleep(0)
-        self._is_open, items = False, dict(self._items)
+        self._is_open = False
+        items = dict(self._items)
         if len(items) > 1:
             self._outcomes = dict(zip(items, await self._list.send(list(items.values()))))
 
     async def answer_to(self, call: Call) -> Optional[Answer]:
         """Returns `None` if the call must go on alone, and then prepares it for that."""
-        shared, began = self._list.call, call.clock.now()
+        shared = self._list.call
+        began = call.clock.now()
         try:
             await self._wait(call, began + call.limits.grace)
         except BaseException:
@@ -148,7 +152,8 @@ class _Batch:
             call.is_in_doubt |= shared.sent_to != ""
             raise
         finally:
-            call.sent_to, call.sent_at = shared.sent_to, shared.sent_at
+            call.sent_to = shared.sent_to
+            call.sent_at = shared.sent_at
         if not shared.sent_to:
             # The list has tried all nodes, just as this call would.
             if (error := self._list.error) is not None:
@@ -160,7 +165,8 @@ class _Batch:
         if outcome is None:
             call.spent = call.clock.now() - began
         else:
-            call.earlier, call.is_in_doubt = outcome, True
+            call.earlier = outcome
+            call.is_in_doubt = True
         return None
 
     async def _wait(self, call: Call, grace_end: float) -> None:

@@ -319,7 +319,8 @@ class Calls:
             path = with_parameter(path, "failover=true")
         call = Call("PUT", path, self.open, body=self.encrypted(key, body), spent=spent, is_local=self.is_local)
         call.earlier = earlier
-        call.stores, call.assumed_ttl = key, assumed_ttl(asked, is_exact)
+        call.stores = key
+        call.assumed_ttl = assumed_ttl(asked, is_exact)
         answer = await self.nodes.ask(call)
         self.nodes.is_upstream = answer.is_upstream_write
         return answer, asked is None or not wants_exact or for_upstream == answer.is_upstream_write
@@ -375,11 +376,13 @@ class Calls:
         if role:
             path = with_parameter(path, "lock=true")
         call = Call("PUT", path, limits or self.open, condition, self.encrypted(key, body), changes=key)
-        call.is_claim, call.may_check = role in ("claim", "waiter"), role != "renewal"
+        call.is_claim = role in ("claim", "waiter")
+        call.may_check = role != "renewal"
         call.is_optional = role == "waiter"
         if in_line:
             # If other clients are waiting, the node refuses without a vote. That wouldn't settle an earlier attempt.
-            call.path, call.repeat_path = with_parameter(path, "in_line=true"), path
+            call.path = with_parameter(path, "in_line=true")
+            call.repeat_path = path
         answer = await self._change(call, "written")
         if answer.status == 412:
             if call.is_in_doubt:
@@ -393,7 +396,8 @@ class Calls:
                 "option_ignored",
             )
         asked = ttl if isinstance(ttl, int) else None
-        given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
+        given = answer.whole("x-original-ttl", asked or 0)
+        fence = answer.whole("x-fencing-number")
         adjusted = self.adjusted(key, asked, given)
         return Decided(key, given, adjusted, answer.version, fence, answer.aged(answer.whole("x-remaining-ttl")))
 
@@ -406,7 +410,8 @@ class Calls:
         return (await self._change(call, "deleted")).status == 200
 
     def _deletion(self, key: str, version: str, limits: Optional[Limits]) -> Call:
-        path, unconfirmed = path_of(key), self.nodes.unconfirmed.seconds_left(key)
+        path = path_of(key)
+        unconfirmed = self.nodes.unconfirmed.seconds_left(key)
         if unconfirmed:
             path += f"?unconfirmed={unconfirmed}"
         # `*` would fail if only a cut-off node has the value, or if the key is blocked without a value.

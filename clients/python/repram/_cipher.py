@@ -58,7 +58,8 @@ class Cipher:
         max_bytes = MAX_VALUE_BYTES - OVERHEAD_BYTES
         if len(plain) > max_bytes:
             raise TooLarge(f"an encrypted value must be at most {max_bytes} bytes; got {len(plain)}", 413)
-        header, nonce = self._header, secrets.token_bytes(_NONCE_BYTES)
+        header = self._header
+        nonce = secrets.token_bytes(_NONCE_BYTES)
         return header + nonce + self._aes[header].encrypt(nonce, plain, header + key.encode())
 
     def decrypt(self, key: str, stored: bytes, subject: str = "") -> bytes:
@@ -71,7 +72,8 @@ class Cipher:
             raise NotReadable(f"{subject} uses encryption format {version}; upgrade this client to read it")
         if len(stored) < OVERHEAD_BYTES:
             raise Damaged(f"{subject} is damaged: it is too short")
-        header, nonce = stored[:_HEADER_BYTES], stored[_HEADER_BYTES:_CIPHERTEXT_START]
+        header = stored[:_HEADER_BYTES]
+        nonce = stored[_HEADER_BYTES:_CIPHERTEXT_START]
         if header not in self._aes:
             raise WrongSecret(f"{subject} was encrypted with a different secret")
         try:

@@ -153,7 +153,8 @@ async def acquire(
     calls: Calls, lease: ClaimLease, ttl: Optional[Duration], wait: Optional[Duration]
 ) -> Optional[Claim]:
     """After any exception, the caller must abandon the lease."""
-    end, seconds = end_after("wait", wait), lifetime(ttl) or _DEFAULT_TTL
+    end = end_after("wait", wait)
+    seconds = lifetime(ttl) or _DEFAULT_TTL
     path_of(lease.key)
     lease.wait_end = None if is_zero(wait) else end
     waiter = _Waiter(calls.using(exact_ttl=False) if ttl is None else calls, lease, seconds, end)
@@ -190,7 +191,8 @@ class _Waiter:
         Only the first of a client's callers stands in the nodes' line, because concurrent requests could overtake each
         other. The others join it later, with the time of their call.
         """
-        turns, turn = self._claimants.turns, self._calls.open.io.turn()
+        turns = self._claimants.turns
+        turn = self._calls.open.io.turn()
         try:
             turns.append(turn)
             claim = None if turns[0] is turn else await self._follow(turn)
@@ -209,7 +211,9 @@ class _Waiter:
 
     async def _follow(self, turn: object) -> Optional[Claim]:
         """Waits for the earlier callers. If their requests fail, this caller tries once, so it can fail promptly."""
-        claimants, waiting, has_tried = self._claimants, self._waiting, False
+        claimants = self._claimants
+        waiting = self._waiting
+        has_tried = False
         while True:
             waiting.limits.check()
             if claimants.is_answered:
@@ -261,7 +265,9 @@ class _Waiter:
         if (holder and holder.version) != (self._holder and self._holder.version):
             self._backoff = 0
         patience = holder.expires_in + random.random() * _GONE if holder else random.random() * self._spread
-        self._holder, self._try_at, self._waiting.is_accepted = holder, now() + patience, True
+        self._holder = holder
+        self._try_at = now() + patience
+        self._waiting.is_accepted = True
 
     async def _poll(self, seconds: float) -> Union[Claim, Next, None]:
         if seconds == 0 or self._is_in_doubt:
@@ -270,7 +276,8 @@ class _Waiter:
 
     async def _stand_in_line(self, seconds: float) -> Union[Claim, Next, None]:
         """A poll that we stop closes its connection, and so leaves the line."""
-        began, call = now(), Call("POST", "", self._calls.open, body=b"", path_for=self._turn_path)
+        began = now()
+        call = Call("POST", "", self._calls.open, body=b"", path_for=self._turn_path)
         if self._calls.nodes.can_fail_over:
             seconds = min(seconds, self._ttl, _FAILOVER_WAIT)
         try:
@@ -293,12 +300,15 @@ class _Waiter:
 
     def _turn_path(self, seconds: float) -> str:
         # A wait of 0 would leave the line.
-        wait, waited = milliseconds(seconds + LEAST_WAIT), milliseconds(now() - self._arrived)
+        wait = milliseconds(seconds + LEAST_WAIT)
+        waited = milliseconds(now() - self._arrived)
         return with_query("/v1/turn", key=self._lease.key, wait=wait, waited=waited, request_id=self._request_id)
 
     async def _watch(self, seconds: float) -> Union[Claim, Next, None]:
         """Waits for news of the key, or tries to acquire the lock if it appears to be free."""
-        key, holder, waiting = self._lease.key, self._holder, self._waiting
+        key = self._lease.key
+        holder = self._holder
+        waiting = self._waiting
         if now() < self._try_at:
             call = value_poll(self._calls.using(quorum=False), key, holder.version if holder else None)
             answer = await waiting.hold(call, seconds, min(self._try_at, waiting.end))
@@ -356,20 +366,23 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
 
 
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
-    condition, end = {"If-None-Match": "*"}, inf
+    condition = {"If-None-Match": "*"}
+    end = inf
     role: Role = "claim" if lease.wait_end is None else "waiter"
     patient = while_majority(calls, calls.open, lambda: key_probe(calls, lease.key), lease.wait_end or inf)
     # After an error, we may hold the lock. Only the same text then gets past the other waiters.
     lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:
-        began, limits = now(), replace(patient, grace=_GRACE)
+        began = now()
+        limits = replace(patient, grace=_GRACE)
         written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, role, lease.note_doubt)
         lease.may_hold = True
         lease.is_in_doubt |= written is not None
         # The program may be exiting, and then Python 3.12 can't start the renewal thread.
         calls.open.check()
         if written is not None and now() < began + written.ttl:
-            claim, lease.may_hold = Claim(lease, written), False
+            claim = Claim(lease, written)
+            lease.may_hold = False
             lease.hold(claim, written, began)
             if calls.open.stop.is_set():
                 claim.release()

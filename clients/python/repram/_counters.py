@@ -32,6 +32,7 @@ async def increment(calls: Calls, key: str, by: int, limit: Optional[int], initi
     call = Call("POST", path, calls.open, body=b"", changes=key, feature="counters", doubt_text=doubt)
     answer = await calls.nodes.ask(call)
     count = json.loads(answer.body)
-    given, expires_in = count["ttl"], answer.aged(count["expires_in"])
+    given = count["ttl"]
+    expires_in = answer.aged(count["expires_in"])
     calls.ttl_warnings.check("counter", key, asked, given)
     return Count(count["counted"], count["value"], expires_in, None if asked in (None, given) else given)

@@ -73,7 +73,9 @@ class Deadlines:
 
     def stopwatch(self) -> Callable[[], float]:
         """Returns a function that gives the seconds since this call, even if only the nodes have noticed a pause."""
-        start, wall, offset = now(), time.time(), self._offset
+        start = now()
+        wall = time.time()
+        offset = self._offset
 
         def elapsed() -> float:
             unnoticed = 0 if offset is None or self._offset is None else max(0, self._offset - offset)
@@ -105,7 +107,8 @@ class Deadlines:
     def _allow(self, window: float) -> None:
         """Quick and slow calls come mixed, so the window shrinks only if no call has needed it for twice its length."""
         if window >= self._window or now() - self._needed_at >= 2 * self._window:
-            self._window, self._needed_at = window, now()
+            self._window = window
+            self._needed_at = now()
 
     def _estimate(self) -> int:
         return max(0, int(1000 * (time.time() if self._offset is None else now() + self._offset)))

@@ -32,7 +32,8 @@ async def _connect(url: str, host: str, port: int, attempt: Attempt) -> Connecti
     seconds = min(attempt.left(), FAIL if stays else LEAVE) / len(addresses)
     while True:
         family, kind, protocol, _, address = addresses[0]
-        addresses, wire = addresses[1:], None
+        addresses = addresses[1:]
+        wire = None
         try:
             sock = socket.socket(family, kind, protocol)
             wire = AsyncWire(sock) if isinstance(io, Asyncio) else BlockingWire(sock)
@@ -68,7 +69,8 @@ async def dial(url: str, tls: Callable[[], ssl.SSLContext], token_line: str, att
                     raise
                 raise OSError(f"the TLS handshake with the proxy failed: {reason_of(error)}") from error
         if proxy is not None and place.scheme == "https":
-            connection.lines, for_proxy = f"Host: {address}\r\n{for_proxy}", ""
+            connection.lines = f"Host: {address}\r\n{for_proxy}"
+            for_proxy = ""
             answer = await connection.request(Call("CONNECT", address, attempt.call.limits), opening)
             if answer.status != 200:
                 raise OSError(f"the proxy returned {answer.status}{LOGIN_HELP if answer.status == 407 else ''}")

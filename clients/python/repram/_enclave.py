@@ -63,7 +63,8 @@ class OwnEnclave:
         )
 
     def _update(self) -> None:
-        used, before = self._used, self._ours.get(0)
+        used = self._used
+        before = self._ours.get(0)
         name = self.of.get(used)
         if name and self._ours.setdefault(0, name) != name and all(map(self.is_outside, self.of)):
             change = f"{used} now leads to the enclave {name!r} instead of {self._ours[0]!r}"

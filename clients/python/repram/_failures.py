@@ -37,7 +37,8 @@ def reason_of(error: BaseException) -> str:
 
 
 def unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
-    route, reason = _route_to(url), reason_of(error)
+    route = _route_to(url)
+    reason = reason_of(error)
     if isinstance(error, ConnectionRefusedError):
         reason = f"connection refused; is {'a node' if route == url else 'the proxy'} running there?"
     fault = NotReachable(f"cannot reach {route}: {reason}")
@@ -64,7 +65,9 @@ def unknown_call(url: str, feature: str) -> Refused:
 
 def refusal(url: str, answer: Answer) -> ClientError:
     """Converts an unexpected response to an error."""
-    status, code, is_from_node = answer.status, answer.code, answer.is_from_node
+    status = answer.status
+    code = answer.code
+    is_from_node = answer.is_from_node
     route = url if is_from_node else _route_to(url)
     if status in STORED and not is_from_node:
         # It may be a node that has stored the value.

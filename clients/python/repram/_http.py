@@ -94,7 +94,8 @@ class Connection:
         headers: Dict[str, str] = {}
         for line in lines:
             name, _, value = line.partition(":")
-            name, value = name.rstrip().lower(), value.strip()
+            name = name.rstrip().lower()
+            value = value.strip()
             headers[name] = f"{headers[name]},{value}" if name in headers and name in _FRAMING else value
         answer = Answer(int(found[2]), headers)
         has_body = method not in ("HEAD", "CONNECT") and answer.status >= 200 and answer.status not in (204, 304)
@@ -142,7 +143,8 @@ class Connection:
             if is_other or len(self._unread) > _MAX_HEAD:
                 raise OSError(_NOT_HTTP)
             self._unread += await self._more(attempt)
-        text, self._unread = self._unread[:at], self._unread[at + len(end) :]
+        text = self._unread[:at]
+        self._unread = self._unread[at + len(end) :]
         return text
 
     async def _more(self, attempt: Attempt) -> bytes:

@@ -56,7 +56,10 @@ class Keeper(Renewal):
 
     async def _write_first(self) -> None:
         """Like a wait without a deadline, this outlasts an outage that starts with a stall."""
-        nodes, limits, began, has_stalled = self._calls.nodes, self._calls.open, now(), False
+        nodes = self._calls.nodes
+        limits = self._calls.open
+        began = now()
+        has_stalled = False
         while True:
             body = await self._body()
             try:
@@ -121,7 +124,8 @@ class Keeper(Renewal):
         """Doesn't wait: there is no cleanup, and the user's function may be slow or may wait for our caller."""
 
     def _report(self, error: Exception) -> None:
-        previous, self.error = self.error, error
+        previous = self.error
+        self.error = error
         if type(error) is not type(previous):
             logging.getLogger("repram").warning(
                 "repram: cannot renew %r, so it will expire unless a retry succeeds: %r",
@@ -131,7 +135,8 @@ class Keeper(Renewal):
             )
 
     async def _body(self) -> bytes:
-        value, limits = self._value, self._calls.open
+        value = self._value
+        limits = self._calls.open
         return body_of(await limits.io.result_of(value(), limits) if callable(value) else value)
 
     def _next_body(self) -> bytes:
@@ -141,7 +146,8 @@ class Keeper(Renewal):
         if self._loop.is_closed():
             self.over.set()
             raise Ended
-        body, end = asyncio.run_coroutine_threadsafe(self._body(), self._loop), now() + self.ttl
+        body = asyncio.run_coroutine_threadsafe(self._body(), self._loop)
+        end = now() + self.ttl
         try:
             while not body.done():
                 if self.over.is_set() or now() >= end:
@@ -160,7 +166,8 @@ class Keeper(Renewal):
             self._may_be_stored = True
             raise
         self._version = written.version
-        self.ttl, self._period = written.ttl, written.ttl / RENEWALS
+        self.ttl = written.ttl
+        self._period = written.ttl / RENEWALS
 
 
 class _Presence(Handle):

@@ -29,7 +29,8 @@ _RELEASES = 3
 _CHECK = 5
 
 # While we free a lock that we may have taken: the timeout of a request and the pause between tries, in seconds.
-_FREEING, _FREEING_PAUSE = 2, 1
+_FREEING = 2
+_FREEING_PAUSE = 1
 
 # A version that no value has.
 _NO_VERSION = '"0-0"'
@@ -158,7 +159,8 @@ class ClaimLease(Lease):
         return began + _CHECK if began + _CHECK + 1 < self._renew_at else self._renew_at
 
     def finish(self) -> None:
-        limits, end = Limits(until=self._end), now() + self._calls.nodes.timeout
+        limits = Limits(until=self._end)
+        end = now() + self._calls.nodes.timeout
         for attempts in count(1):
             try:
                 if now() >= self._end or self._is_deleted(limits):
@@ -181,7 +183,8 @@ class ClaimLease(Lease):
         Frees a lock that a failed attempt may have taken. Returns after the first try. Further tries outlast an outage
         until the TTL has passed or the client is closed, but don't keep the program alive.
         """
-        self.may_hold, end = False, now() + ttl
+        self.may_hold = False
+        end = now() + ttl
 
         def keep_trying() -> None:
             while now() < end and not self._calls.open.stop.wait(_FREEING_PAUSE):

@@ -118,7 +118,8 @@ class Turn:
     def __init__(self, line: Line, deadline: float):
         self.deadline = deadline
         self._line: Optional[Line] = line
-        self.handed, line.handed = line.handed, None
+        self.handed = line.handed
+        line.handed = None
 
     def hand_on(self, read: SharedRead) -> None:
         """Offers a read to the next turn, to save it a round trip. Only a turn that wrote nothing may do so."""
@@ -127,7 +128,8 @@ class Turn:
 
     def end(self) -> None:
         """Lets the next write start. Later calls do nothing."""
-        line, self._line = self._line, None
+        line = self._line
+        self._line = None
         if line is not None:
             line.yielding = None
             line.leave()

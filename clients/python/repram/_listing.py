@@ -42,7 +42,9 @@ async def list_keys(
         path = calls.current(with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor))
         call = Call("GET", path, limits, is_optional=is_optional, is_local=calls.is_local)
         page = json.loads((await calls.nodes.ask(call, urls)).body)
-        items, next_cursor, arrived = page["keys"] or [], page.get("next_cursor"), now()
+        items = page["keys"] or []
+        next_cursor = page.get("next_cursor")
+        arrived = now()
         if not isinstance(items, list):
             raise Refused("the server is not a REPRAM node: it did not return a list of keys", 200)
         for place, item in enumerate(items):

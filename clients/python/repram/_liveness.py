@@ -100,11 +100,10 @@ class Liveness:
             raise Unresponsive(has_other=False)
         if waited < POLL and not self._inquiries:
             return TICK
-        quiet, has_others = now() - self.heard_at, self.has_others
-        to_check, to_ping = (
-            CHECK - min(waited - held, quiet),
-            (_PING if has_others else _PING_ALONE) - min(waited, quiet),
-        )
+        quiet = now() - self.heard_at
+        has_others = self.has_others
+        to_check = CHECK - min(waited - held, quiet)
+        to_ping = (_PING if has_others else _PING_ALONE) - min(waited, quiet)
         if min(to_check, to_ping) < POLL:
             self.suspect(CHECK if to_check < POLL else 0)
         elif not self.is_silent:
@@ -113,13 +112,15 @@ class Liveness:
 
     def suspect(self, overdue: float = CHECK) -> None:
         """Starts an inquiry, or keeps it going. Also serves calls that end too soon to tell that their node hangs."""
-        self._needed_at, cluster = now(), self._cluster()
+        self._needed_at = now()
+        cluster = self._cluster()
         if cluster is not None and os.getpid() not in self._inquiries and now() >= self._started_at + POLL:
             self._started_at = now()
             in_background(partial(self._run, cluster, overdue, self.heard_at))
 
     def _run(self, cluster: Cluster, overdue: float, heard_at: float) -> None:
-        pid, limits = os.getpid(), Limits()
+        pid = os.getpid()
+        limits = Limits()
         if self._inquiries.setdefault(pid, limits) is limits:
             try:
                 self._inquire(cluster, overdue, heard_at, limits)
@@ -129,8 +130,10 @@ class Liveness:
 
     def _inquire(self, cluster: Cluster, overdue: float, heard_at: float, limits: Limits) -> None:
         """Sends health checks until the node responds, or no call needs to know."""
-        clock, news = CallClock(), threading.Event()
-        due, next_check = clock.now() - overdue, overdue
+        clock = CallClock()
+        news = threading.Event()
+        due = clock.now() - overdue
+        next_check = overdue
         responding: List[str] = []
 
         def check(url: str, is_overdue: bool) -> None:
@@ -153,7 +156,8 @@ class Liveness:
                     responding.append(url)
                     news.set()
 
-        needed_at, end = self._needed_at, clock.now() + _LINGER
+        needed_at = self._needed_at
+        end = clock.now() + _LINGER
         while self.heard_at == heard_at and clock.now() < end and not cluster.is_closed:
             if responding:
                 cluster.move(self._url, responding[0])
@@ -172,7 +176,8 @@ class Liveness:
             news.clear()
             clock.waited(began, POLL)
             if self._needed_at != needed_at:
-                needed_at, end = self._needed_at, clock.now() + _LINGER
+                needed_at = self._needed_at
+                end = clock.now() + _LINGER
 
 
 class Livenesses(Dict[str, Liveness]):

@@ -45,7 +45,8 @@ async def _pages(calls: Calls, prefix: str, cursor: Optional[str]) -> AsyncGener
 def _lock_in(calls: Calls, stored: Entry, waiting: bool) -> LockInfo:
     """Any client may have written the value, so its fields may have any type."""
     claim: Dict[str, Any] = {}
-    readable, since = False, None
+    readable = False
+    since = None
     with suppress(NotReadable, ValueError, RecursionError):
         text = calls.decrypted(stored).value
         readable = not text.startswith(MARKER)
@@ -53,7 +54,8 @@ def _lock_in(calls: Calls, stored: Entry, waiting: bool) -> LockInfo:
             claim = json.loads(text)
     with suppress(KeyError, TypeError, ValueError, OverflowError, OSError):
         since = datetime.fromtimestamp(claim["since"] / 1000, timezone.utc)
-    name, value = claim.get("name"), claim.get("value")
+    name = claim.get("name")
+    value = claim.get("value")
     return LockInfo(
         key=stored.key,
         holder=(fitted(name) or None) if isinstance(name, str) else None,

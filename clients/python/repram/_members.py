@@ -122,7 +122,8 @@ class Members:
         if self._needs_tls and not url.startswith("https:"):
             self._is_withheld = bool(others)
             return
-        self._list, self.learned = found, others
+        self._list = found
+        self.learned = others
         if on_list := self._on_list():
             on_list()
         if url in self.given and found.own in found.urls:
@@ -153,7 +154,8 @@ class Members:
 
     def doubt(self) -> None:
         """After a failure, any machine may have changed. So each URL must name its cluster before its next call."""
-        self._checked, self._is_in_doubt = set(), True
+        self._checked = set()
+        self._is_in_doubt = True
 
     def needs_check(self, url: str, current: str) -> bool:
         """`current` is the node that calls use now."""
@@ -181,7 +183,8 @@ class Members:
         Call this if no witness names our cluster. They may only be unreachable, so one of them must share the stray's
         new id. That isn't needed for a given URL that was a member to the end, unless the client `has_moved` away.
         """
-        found, named = self._list, self._named.get(url, ("", ""))
+        found = self._list
+        named = self._named.get(url, ("", ""))
         if named[0] and any(self._named.get(other) == named for other in self.witnesses(url)):
             return True
         is_listed = found is not None and self._direct.get(url, url) in found.urls

@@ -197,7 +197,8 @@ class Nodes:
 
     def urls_for(self, is_local: bool) -> Tuple[str, ...]:
         """A local call uses only the given URLs."""
-        urls, given = self.urls, self.members.given
+        urls = self.urls
+        given = self.members.given
         return tuple(url for url in urls if url in given) if is_local and len(urls) > len(given) else urls
 
     def _spares(self, but: Collection[str]) -> List[str]:
@@ -364,14 +365,16 @@ class Nodes:
             self.urls = (*(other for other in self.urls if other != url), url)
 
     def _prefer(self, url: str) -> None:
-        given, before = self.members.given, self.urls
+        given = self.members.given
+        before = self.urls
         self.urls = (url, *(other for other in before if other != url and other in given))
         if before[0] != url and not (url in given and before[0] in given):
             self._update_members()
 
     def _prefer_for(self, call: Call, url: str) -> None:
         """A local call must not take the other calls away from a learned member."""
-        first, given = self.urls[0], self.members.given
+        first = self.urls[0]
+        given = self.members.given
         self._prefer(url)
         if call.is_local and url in given and first not in given:
             self._prefer(first)
@@ -652,8 +655,10 @@ class Nodes:
 
     async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
-        target, moves = url, 0
-        members, is_probe = self.members, call.path in _PROBES
+        target = url
+        moves = 0
+        members = self.members
+        is_probe = call.path in _PROBES
         # Another machine may have a learned address by now, so it gets no token before it has named our cluster.
         is_anonymous = call.path == _HEALTH and url not in members.given
         while True:

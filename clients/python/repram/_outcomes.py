@@ -26,7 +26,9 @@ def _encrypted(queue: QueueCalls, id: str, part: str, plain: bytes) -> bytes:
 
 
 def _decrypted(queue: QueueCalls, item: Mapping[str, Any], part: str) -> bytes:
-    id, stored, cipher = item["id"], bytes_in(item, part), queue.calls.cipher
+    id = item["id"]
+    stored = bytes_in(item, part)
+    cipher = queue.calls.cipher
     if cipher is None or not stored:
         return stored
     return cipher.decrypt(f"{queue.key_of(id)}\n{part}", stored, f"the {part} of {queue.subject_of(id)}")
@@ -83,7 +85,8 @@ class TaskContent:
     @property
     def value(self) -> bytes:
         """Like `text` and `json`, raises `NotReadable` if the task can't be decrypted."""
-        cipher, key = self._queue.calls.cipher, self._queue.key_of(self.id)
+        cipher = self._queue.calls.cipher
+        key = self._queue.key_of(self.id)
         return self._stored if cipher is None else cipher.decrypt(key, self._stored, self._subject)
 
     def text(self) -> str:

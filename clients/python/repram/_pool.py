@@ -74,7 +74,8 @@ class Connections:
     async def send(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Sends a request once. Returns the response as soon as its headers arrive, or raises `NotReachable`."""
         idle = None if attempt.needs_new_connection else self._take(call, url)
-        connection, began = idle or await self.dial(url, attempt), now()
+        connection = idle or await self.dial(url, attempt)
+        began = now()
         attempt.needs_new_connection = False
         attempt.connection_end = _connection_end(call, attempt) if idle is not None or call.waits else inf
         try:
@@ -106,7 +107,8 @@ class Connections:
                 deadline = attempt.stamp(self._deadlines, len(call.body or b""))
                 # On a slow line, the response takes as long as the deadline allows.
                 attempt.connection_end = max(attempt.connection_end, deadline.end - attempt.call.clock.stalled)
-            call.sent_to, call.sent_at = connection.url, now()
+            call.sent_to = connection.url
+            call.sent_at = now()
             answer = await connection.request(call, attempt, deadline)
         except BaseException:
             connection.wire.close()

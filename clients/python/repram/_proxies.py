@@ -19,7 +19,8 @@ def _is_exempt(url: urllib.parse.SplitResult, entry: str) -> bool:
     found = re.fullmatch(r"(\[.*\]|[^:]*):([0-9]+)", entry)
     if found and int(found[2]) != url.port:
         return False
-    pattern, host = re.sub(r"[][]", "", found[1] if found else entry).strip("."), (url.hostname or "").rstrip(".")
+    pattern = re.sub(r"[][]", "", found[1] if found else entry).strip(".")
+    host = (url.hostname or "").rstrip(".")
     try:
         return ipaddress.ip_address(host) in ipaddress.ip_network(pattern, strict=False)
     except ValueError:
@@ -42,7 +43,8 @@ def proxy_for(url: urllib.parse.SplitResult) -> Optional[urllib.parse.SplitResul
     except ValueError:
         is_local = host == "localhost" or host.endswith(".localhost")
     proxies = {} if is_local else _proxies()
-    proxy, entries = proxies.get(url.scheme), proxies.get("no", "").lower().replace(",", " ").split()
+    proxy = proxies.get(url.scheme)
+    entries = proxies.get("no", "").lower().replace(",", " ").split()
     # `proxy_bypass` knows no ranges or wildcards, but it also reads the registry of Windows. It reads no system
     # settings if the environment has a proxy.
     if not proxy or any(_is_exempt(url, entry) for entry in entries) or urllib.request.proxy_bypass(url.netloc):

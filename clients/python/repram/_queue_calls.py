@@ -120,7 +120,8 @@ class QueueCalls:
         Raises `OutcomeUnknown` with the text `doubt` if the call may have been applied. Until `insists_until`, it
         starts over if the call had no effect. `first` replaces `Nodes.ask` in the first round.
         """
-        limits, end = call.limits, call.clock.now() + self.calls.nodes.timeout
+        limits = call.limits
+        end = call.clock.now() + self.calls.nodes.timeout
         call.doubt_text = doubt
         while True:
             try:
@@ -134,7 +135,8 @@ class QueueCalls:
                 if call.is_in_doubt or not (may_repeat and now() < insists_until):
                     raise
             await limits.pause(AGAIN)
-            call.limits, first = limits.before(end + call.clock.stalled), None
+            call.limits = limits.before(end + call.clock.stalled)
+            first = None
 
     def warn_of_wait(self) -> None:
         """Workers wait together, so one warning in 30 seconds is enough."""
@@ -157,8 +159,10 @@ class QueueCalls:
         return json.loads((await self.calls.nodes.ask(self._status_call(id))).body)["task"]
 
     async def wait(self, id: str, timeout: Optional[Duration]) -> Any:
-        waiting, call = Wait(self.calls, end_after("timeout", timeout), self.probe), self._status_call(id)
-        path, call.subject = call.path, self.name
+        waiting = Wait(self.calls, end_after("timeout", timeout), self.probe)
+        call = self._status_call(id)
+        path = call.path
+        call.subject = self.name
         # Only a call that waits learns of a task that has just ended without an outcome.
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds + LEAST_WAIT)}"
 
@@ -180,7 +184,8 @@ class QueueCalls:
         return bool(json.loads(answer.body)["cancelled"])
 
     async def clear(self) -> int:
-        cleared, cursor = 0, None
+        cleared = 0
+        cursor = None
         with unknown_if(lambda: cleared > 0, f"queue {self.name!r} was only partly cleared"):
             while True:
                 call = self.post("clear", self.calls.open, cursor=cursor)

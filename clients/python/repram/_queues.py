@@ -198,7 +198,8 @@ class AsyncQueue:
         self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
     ) -> Optional[AsyncTask]:
         """If the call is cancelled, any task that it got returns without using an attempt."""
-        taking, limits = TaskLease(self._queue.exactly(exact_ttl), lease), self._queue.calls.open
+        taking = TaskLease(self._queue.exactly(exact_ttl), lease)
+        limits = self._queue.calls.open
         return await taking.take(AsyncTask, wait, limits)
 
     async def work(

@@ -89,7 +89,8 @@ class Answer:
 
     def entry(self, key: str) -> Entry:
         created = self.headers.get("x-created-at", "")
-        ttl, expires_in = self.whole("x-original-ttl"), self.whole("x-remaining-ttl")
+        ttl = self.whole("x-original-ttl")
+        expires_in = self.whole("x-remaining-ttl")
         return Entry(key, self.body, ttl, expires_in, self.version, created, self.body.startswith(MARKER))
 
 
@@ -268,24 +269,28 @@ class Attempt:
     def allow(self, seconds: float) -> None:
         """Leaves the attempt at least this long from now."""
         if (end := self.call.clock.now() + seconds) > self.end:
-            self.end, self._seconds = end, seconds
+            self.end = end
+            self._seconds = seconds
 
     def timeout(self, end: Optional[float] = None) -> float:
         """Returns how much longer the client will wait for a response. Unlike `left`, it never raises."""
-        clock, limits = self.call.clock, self.call.limits
+        clock = self.call.clock
+        limits = self.call.limits
         until = max(limits.until - clock.stalled, self._start + limits.grace)
         return min(self.end if end is None else end, until) - clock.now()
 
     async def pause(self, seconds: float) -> None:
         """Returns early if the caller cancels the call."""
-        clock, limits = self.call.clock, self.call.limits
+        clock = self.call.clock
+        limits = self.call.limits
         if seconds > 0:
             began = clock.now()
             await limits.io.wait(limits.stop, seconds)
             clock.waited(began, seconds)
 
     def left(self) -> float:
-        moment, limits = self.call.clock.now(), self.call.limits
+        moment = self.call.clock.now()
+        limits = self.call.limits
         until = limits.until - self.call.clock.stalled
         if (moment >= until or limits.stop.is_set()) and moment >= self._start + limits.grace:
             limits.check()

@@ -148,7 +148,8 @@ class Retries:
             self.end = call.clock.now() + self._nodes.timeout_for(call.limits)
 
     async def _try_nodes(self) -> Tuple[str, Answer]:
-        call, queue = self._call, self._queue
+        call = self._call
+        queue = self._queue
         while queue and queue[0][0] < self.end:
             at, url = queue.pop(0)
             faults = self._faults.get(url, [])
@@ -192,13 +193,15 @@ class Retries:
         if pause < STALE_ANSWER or self._kind != "read" or call.feature or self._rereads == _MAX_REREADS:
             return False
         self._rereads += 1
-        call.held_until, self.end = 0, call.clock.now() + (call.limits.timeout or self._nodes.timeout)
+        call.held_until = 0
+        self.end = call.clock.now() + (call.limits.timeout or self._nodes.timeout)
         self._queue.insert(0, (0, url))
         return True
 
     async def _try(self, url: str, attempt: Attempt, faults: List[Fault]) -> Optional[Answer]:
         """Sends the call at most once. Returns `None` if this node can't be asked."""
-        nodes, call = self._nodes, self._call
+        nodes = self._nodes
+        call = self._call
         step = self._first_step(url, attempt, faults, call.may_check)
         needs_new_connection = attempt.needs_new_connection
         if await nodes.vet(url, attempt, step == "check"):
@@ -222,7 +225,8 @@ class Retries:
 
     async def _send_plain(self, url: str, attempt: Attempt) -> Answer:
         """Sends a plain write, and remembers its key if the node may have stored it without a quorum."""
-        call, unconfirmed = self._call, self._nodes.unconfirmed
+        call = self._call
+        unconfirmed = self._nodes.unconfirmed
         if self._is_unconfirmed and not call.path.endswith("failover=true"):
             # The earlier attempt may have been stored by a process that has since died.
             call.path = with_parameter(call.path, "failover=true")
@@ -267,7 +271,9 @@ class Retries:
 
     async def _recover(self, url: str, attempt: Attempt, error: ClientError) -> bool:
         """Plans the next attempts. Returns `False` if `error` ends the call."""
-        nodes, call, queue = self._nodes, self._call, self._queue
+        nodes = self._nodes
+        call = self._call
+        queue = self._queue
         took = now() - (attempt.sent_at or attempt.began)
         # A health check never puts a call in doubt.
         if attempt.sent_at and can_be_in_doubt(self._kind) and may_have_happened(error):
@@ -275,7 +281,8 @@ class Retries:
         # `Ended` counts too, because `take` and `keep` set their own limits and then try again.
         if may_have_happened(error) or isinstance(error, Ended):
             await self._wait_out(url, attempt)
-        fault, faults = _fault_of(error), self._faults.setdefault(url, [])
+        fault = _fault_of(error)
+        faults = self._faults.setdefault(url, [])
         if fault in ("unsent", "broken", "silent", "timeout", "denied") or error.code == "unavailable":
             nodes.members.doubt()
         if self._takes_any and nodes.members.learned:
@@ -320,9 +327,11 @@ class Retries:
         elif step == "later" and self._comes_back:
             insort(queue, (moment + pause, url))
         # While this node failed, the client may have found one that responds.
-        order, self._has_moved = nodes.urls, True
+        order = nodes.urls
+        self._has_moved = True
         if order is not self._order:
-            self._order, ranks = order, {other: rank for rank, other in enumerate(order)}
+            self._order = order
+            ranks = {other: rank for rank, other in enumerate(order)}
             queue.sort(key=lambda place: (place[0], ranks.get(place[1], -1)))
         return True
 
@@ -331,8 +340,11 @@ class Retries:
         Adds the learned member that the client has moved to. If there is none and all nodes have failed, it looks for
         one. A stale connection says nothing about its node.
         """
-        nodes, call, queue = self._nodes, self._call, self._queue
-        tried, first = {url, *self.errors}, nodes.urls[0]
+        nodes = self._nodes
+        call = self._call
+        queue = self._queue
+        tried = {url, *self.errors}
+        first = nodes.urls[0]
         untried = {other for _, other in queue} - tried
         if first not in tried and first not in untried:
             queue.insert(0, (0, first))
@@ -347,7 +359,8 @@ class Retries:
         call = self._call
         self._add_age = attempt.add_age
         if not call.is_in_doubt:
-            self._doubt_error, self._doubt_deadline = error, attempt.deadline
+            self._doubt_error = error
+            self._doubt_deadline = attempt.deadline
             call.path = call.repeat_path or call.path
             # A node that failed earlier may be back, and may now be the only one that can give the result.
             kept = {url, *(other for _, other in self._queue)}
@@ -360,7 +373,8 @@ class Retries:
 
     async def _wait_out(self, url: str, attempt: Attempt) -> None:
         """Waits until an unanswered request can no longer take effect, unless the caller cancels first."""
-        deadline, stop = attempt.deadline, self._call.limits.stop
+        deadline = attempt.deadline
+        stop = self._call.limits.stop
         if deadline is None or self._call.is_guarded:
             return
         # Other calls shouldn't meet the same fault while this one waits.

@@ -93,7 +93,9 @@ class Step(NamedTuple):
     pause: float = 0
 
 
-_AGAIN, _NEXT, _FAIL = Step("again"), Step("next"), Step("fail")
+_AGAIN = Step("again")
+_NEXT = Step("next")
+_FAIL = Step("fail")
 
 
 def can_be_in_doubt(kind: Kind) -> bool:
@@ -126,7 +128,8 @@ def first_step(state: BeforeAttempt) -> FirstStep:
 
 def next_step(state: AfterFault) -> Step:
     """Decides what follows a failed attempt."""
-    fault, is_in_doubt = state.fault, state.is_in_doubt
+    fault = state.fault
+    is_in_doubt = state.is_in_doubt
     if fault == "refused":
         return _FAIL
     if state.kind == "change" and is_in_doubt and not _has_receipt(state):
@@ -155,7 +158,8 @@ def _when_busy(state: AfterFault) -> Step:
 
 
 def _without_doubt(state: AfterFault) -> Step:
-    fault, times = state.fault, state.times
+    fault = state.fault
+    times = state.times
     if fault == "all-silent":
         return _FAIL
     if fault == "closed" and times < 2:

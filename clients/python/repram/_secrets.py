@@ -46,7 +46,8 @@ def secrets_in(option: object) -> List[str]:
 
 
 def _secrets_from_environment() -> List[str]:
-    text, path = os.environ.get(SECRET_VARIABLE), os.environ.get(_SECRET_FILE_VARIABLE)
+    text = os.environ.get(SECRET_VARIABLE)
+    path = os.environ.get(_SECRET_FILE_VARIABLE)
     if text is not None and path is not None:
         raise BadUsage(f"set either {SECRET_VARIABLE} or {_SECRET_FILE_VARIABLE}, not both")
     if text is not None:

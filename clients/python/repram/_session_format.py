@@ -10,8 +10,17 @@ from ._request import CURRENT, Answer, Call
 
 _CALL = struct.Struct("<IBBHII")
 _ANSWER = struct.Struct("<IHHIIIId")
-_TOKEN, _WAIT, _TASK, _ABANDON = 0, 4, 22, 31
-_PLAIN, _QUORUM, _FAILOVER = 0, 1, 2
+
+# The operations.
+_TOKEN = 0
+_WAIT = 4
+_TASK = 22
+_ABANDON = 31
+
+# The flags of a call.
+_PLAIN = 0
+_QUORUM = 1
+_FAILOVER = 2
 _CUT_OFF = 0x8000
 
 # No poll has this id.
@@ -26,10 +35,15 @@ def token_call(token: str, can_fail_over: bool) -> bytes:
 
 def poll_call(id: int, call: Call) -> bytes:
     if call.feature:
-        operation, seconds, text = _TASK, 0, call.path.partition("?")[2]
+        operation = _TASK
+        seconds = 0
+        text = call.path.partition("?")[2]
     else:
-        operation, seconds, text = _WAIT, whole_seconds(call.waits), call.headers.get("If-None-Match", "")
-    key, body = call.subject.encode(), text.encode()
+        operation = _WAIT
+        seconds = whole_seconds(call.waits)
+        text = call.headers.get("If-None-Match", "")
+    key = call.subject.encode()
+    body = text.encode()
     mode = _QUORUM if call.path.endswith(f"&{CURRENT}") else _PLAIN
     return _CALL.pack(id, operation, mode, len(key), seconds, len(body)) + key + body
 

@@ -117,7 +117,8 @@ class _Session:
         return self.rests_until < inf
 
     async def ask(self, id: int, encoded: bytes, attempt: Attempt) -> Answer:
-        call, io = attempt.call, attempt.call.limits.io
+        call = attempt.call
+        io = attempt.call.limits.io
         turn = io.turn()
         # The session wakes its callers when the client closes. On Windows, Ctrl-C doesn't interrupt a wait.
         step = TICK if threading.get_ident() == threading.main_thread().ident else inf
@@ -127,7 +128,8 @@ class _Session:
             self._callers[id] = lambda answer: io.resolve_turn(turn, answer)
             self._unsent.append(encoded)
             while not (turn.done() or self.is_over):
-                began, seconds = call.clock.now(), attempt.left()
+                began = call.clock.now()
+                seconds = attempt.left()
                 await io.wait_for(turn, seconds, step)
                 call.clock.waited(began, seconds)
         except OSError:

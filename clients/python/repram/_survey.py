@@ -34,14 +34,16 @@ class Survey:
     """
 
     def __init__(self, urls: Sequence[str], ask: Callable[[str], Optional[Hashable]], timeout: float):
-        self._urls, self._ask = urls, ask
+        self._urls = urls
+        self._ask = ask
         # A node that answers enters `_answered` before `_done`, so other threads never take it for dead.
         self._answered: Set[str] = set()
         self._by_place: Dict[Hashable, List[str]] = {}
         # All URLs before this index are dead. A thread may set it back, which only repeats some work.
         self._first_alive = 0
         self._done: Set[str] = set()
-        self._began, self._patience = now(), min(LEAVE, timeout / 3)
+        self._began = now()
+        self._patience = min(LEAVE, timeout / 3)
         self._until = inf
         self._is_complete = threading.Event()
         # A forked child has none of the threads.
@@ -81,7 +83,8 @@ class Survey:
             self._update()
 
     def _update(self) -> None:
-        pending, moment = len(self._urls) - len(self._done), now()
+        pending = len(self._urls) - len(self._done)
+        moment = now()
         most = max(map(len, self._by_place.copy().values()), default=0)
         is_clear = 2 * most > len(self._answered) + pending
         if pending == 0 or (is_clear and self._preferred() in self._answered):

@@ -55,7 +55,8 @@ _POLLERS = 32
 _MAX_RETRY_DELAY = 60
 
 # While a result has no room, the pause between repeats doubles from the first value to the second, in seconds.
-_FIRST_PAUSE, _MAX_PAUSE = 0.1, 10
+_FIRST_PAUSE = 0.1
+_MAX_PAUSE = 10
 
 # A node that refuses a result renews the lease for this many seconds.
 _RENEWED = 30
@@ -170,7 +171,8 @@ class TaskLease(Lease):
             in_thread(lambda: run_blocking(self._release(Limits())), daemon=False, or_here=True)
 
     def _receive(self, response: Any, call: Call) -> Any:
-        item, self.more = response["task"], response.get("more", False)
+        item = response["task"]
+        self.more = response.get("more", False)
         self._extend(item["lease"], min(now(), call.sent_at + item["waited_ms"] / 1000))
         return item
 
@@ -219,7 +221,8 @@ class TaskLease(Lease):
     async def _poll_for_task(self, waiting: Wait) -> Any:
         lease = self._calls.ttl_text(self._asked)
         call = self._call("take", waiting.limits, lease=lease, worker=self._calls.name)
-        path, settles_until = call.path, max(now(), waiting.end) + self._calls.nodes.timeout
+        path = call.path
+        settles_until = max(now(), waiting.end) + self._calls.nodes.timeout
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds)}"
 
         async def poll(seconds: float) -> Any:
@@ -237,7 +240,8 @@ class TaskLease(Lease):
                 return Next.NOW
             finally:
                 self._url = call.sent_to or self._url
-            call.is_in_doubt, call.spent = False, 0
+            call.is_in_doubt = False
+            call.spent = 0
             if response["task"]:
                 return response
             # A task is waiting all the same. The node keeps our turn only for a moment.
@@ -378,11 +382,14 @@ class TaskLease(Lease):
     async def _wait_for_room(self, call: Call, full: ClientError, doubt: str) -> Tuple[Call, Answer]:
         """Repeats a `done` until its result fits. It outlasts an outage that is shorter than the lease."""
         # The next task goes back, because its lease would run out.
-        following, self.next = self.next, None
+        following = self.next
+        self.next = None
         if following is not None:
             await following.cancel(full)
         self.queue.warn_of_wait()
-        pause, renewed, is_in_doubt = _FIRST_PAUSE, now(), False
+        pause = _FIRST_PAUSE
+        renewed = now()
+        is_in_doubt = False
         while not self._is_stopping:
             await self._calls.open.pause(pause * random.uniform(0.5, 1))
             pause = min(2 * pause, _MAX_PAUSE)
@@ -397,13 +404,16 @@ class TaskLease(Lease):
                 continue
             if answer.code != _NO_ROOM:
                 return call, answer
-            renewed, is_in_doubt = now(), False
+            renewed = now()
+            is_in_doubt = False
         with unknown_if(lambda: is_in_doubt, doubt):
             raise full
 
     async def _send_ending(self, verb: str, call: Call, doubt: str) -> Tuple[Call, Answer]:
         """Returns the last call that it has sent, and its answer."""
-        ending, answer, first = {"id": self._task_id, "lease_id": self._lease_id}, None, None
+        ending = {"id": self._task_id, "lease_id": self._lease_id}
+        answer = None
+        first = None
         if verb == "done" and self.next:
             answer = await self.next._start_with(call, ending)
         elif verb == "done":

@@ -46,7 +46,8 @@ async def add_many(queue: QueueCalls, tasks: Iterable[object], shared: NewTask) 
     if isinstance(tasks, (str, bytes, bytearray, memoryview, Mapping)) or not isinstance(tasks, Iterable):
         raise BadUsage(f"add_many needs a list of values or of NewTask, such as ['cat.png']; got {tasks!r:.100}")
     # If the caller's generator raises, nothing has been added yet.
-    given, batch = list(tasks), _Batch(queue)
+    given = list(tasks)
+    batch = _Batch(queue)
     for place, item in enumerate(given):
         await batch.add(place, _merged(shared, item))
     await batch.flush()
@@ -114,7 +115,8 @@ class _Batch:
         self._items.append(item)
 
     async def flush(self) -> None:
-        places, adds = list(self._adds), list(self._adds.values())
+        places = list(self._adds)
+        adds = list(self._adds.values())
         results: List[Result]
         if self._outage is not None:
             results = [_failed(add.parameters.get("id"), self._outage) for add in adds]
@@ -123,12 +125,15 @@ class _Batch:
         else:
             results = await self._settle(adds, [None] * len(adds), is_new=True)
         self.results.update(zip(places, results))
-        self._adds, self._items, self._list = {}, [], self._new_list()
+        self._adds = {}
+        self._items = []
+        self._list = self._new_list()
         if self._outage is None and results and results[0].error and all(map(_is_outage, results)):
             self._outage = _not_sent(results[0].error)
 
     async def _send(self, adds: List[Add]) -> List[Result]:
-        outcomes, error = await self._list.send(self._items), self._list.error
+        outcomes = await self._list.send(self._items)
+        error = self._list.error
         if isinstance(error, Refused) and not error.is_from_node and error.status in _PROXY_REFUSALS:
             error.args = (f"{error}; a proxy must pass on POST {self._list.call.path.partition('?')[0]}",)
             return [_failed(add.id, error) for add in adds]

@@ -46,8 +46,10 @@ class Update:
         self._end = turn.deadline
         handed = turn.handed if turn.handed and turn.handed.began > self._called else None
         while True:
-            read, handed = handed or await limited(self._read, calls), None
-            entry, self._took = read.entry, read.took
+            read = handed or await limited(self._read, calls)
+            handed = None
+            entry = read.entry
+            self._took = read.took
             limits = calls.open.before(self._end)
             try:
                 with turn.yielding():

@@ -29,7 +29,9 @@ def entry_in(item: Mapping[str, Any]) -> Optional[Entry]:
     """Returns the entry as it is stored, or `None` if the node didn't include the value."""
     if "value" not in item and "value_base64" not in item:
         return None
-    value, ttl, expires_in = bytes_in(item), item["original_ttl"], item["remaining_ttl"]
+    value = bytes_in(item)
+    ttl = item["original_ttl"]
+    expires_in = item["remaining_ttl"]
     return Entry(item["key"], value, ttl, expires_in, item["etag"], item["created_at"], value.startswith(MARKER))
 
 
@@ -43,7 +45,8 @@ async def read_many(calls: Calls, keys: Iterable[str]) -> Dict[str, Entry]:
     for batch in _batches(list(found)):
         size = len(batch)
         while batch:
-            asked, later = batch[:size], []
+            asked = batch[:size]
+            later = []
             for place, item in enumerate(await _items(calls, asked)):
                 # The first key is never put off, so every round makes progress.
                 if place > 0 and item.get("value_omitted") == "response_full":
@@ -51,7 +54,8 @@ async def read_many(calls: Calls, keys: Iterable[str]) -> Dict[str, Entry]:
                 else:
                     found[item["key"]] = entry_in(item) or await calls.read_stored(item["key"])
             # The node reads every key that we name, so we name only about as many as fit into a response.
-            batch, size = later + batch[size:], len(asked) - len(later) + 1 if later else 2 * size
+            batch = later + batch[size:]
+            size = len(asked) - len(later) + 1 if later else 2 * size
     return {key: calls.decrypted_or_unreadable(stored) for key, stored in found.items() if stored is not None}
 
 
@@ -61,7 +65,8 @@ def _batches(keys: List[str]) -> Iterator[List[str]]:
         size = len(json.dumps(key))
         if place - start == _MAX_KEYS or total + size > _MAX_KEYS_BYTES:
             yield keys[start:place]
-            start, total = place, 0
+            start = place
+            total = 0
         total += size
     yield keys[start:]
 

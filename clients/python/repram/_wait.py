@@ -21,7 +21,8 @@ def key_probe(calls: Calls, key: str) -> Call:
 
 def value_poll(calls: Calls, key: str, known: Optional[str]) -> Call:
     """Nodes wait only for whole seconds, so the caller has to cut the poll short at its deadline."""
-    path, read_path = path_of(key), calls.read_path(key)
+    path = path_of(key)
+    read_path = calls.read_path(key)
     # This asks the node to answer early if it is cut off.
     failover = "&failover=true" if calls.nodes.can_fail_over else ""
     headers = {"If-None-Match": tag_of(known)} if known and known.endswith('"') else {}
@@ -38,7 +39,8 @@ async def wait(calls: Calls, key: str, timeout: Optional[Duration], after: Optio
     status: Optional[int] = None
 
     async def read(call: Call) -> Answer:
-        nodes, began = calls.nodes, now()
+        nodes = calls.nodes
+        began = now()
         try:
             return await waiting.ask(call, 0)
         except ClientError as error:

@@ -47,7 +47,8 @@ class Next(enum.Enum):
 
 async def until_contact(nodes: Nodes, limits: Limits, call: Callable[[float], Awaitable[_T]]) -> _T:
     """Repeats a call for up to the client's timeout, while no node has ever responded. Repeats get the seconds left."""
-    end, left = now() + nodes.timeout, inf
+    end = now() + nodes.timeout
+    left = inf
     while True:
         try:
             return await call(left)
@@ -89,7 +90,8 @@ class Wait:
         while True:
             # If the wait may be unable to start, its first poll doesn't wait. After an answer, errors are retried.
             is_proven = self.is_accepted or self._fails_fast or self.end < inf
-            began, is_new = now(), not (is_proven and self._calls.nodes.has_answered)
+            began = now()
+            is_new = not (is_proven and self._calls.nodes.has_answered)
             try:
                 result = await poll(0 if is_new else max(0, min(WAIT, self.end - began)))
             except ClientError as error:
@@ -99,7 +101,8 @@ class Wait:
                 await self.pause_until(began + backoff * random.uniform(0.5, 1))
                 backoff = min(2 * backoff, PAUSE)
                 continue
-            self.is_accepted, backoff = True, AGAIN
+            self.is_accepted = True
+            backoff = AGAIN
             if isinstance(result, Next):
                 continue
             if result is not None or now() >= self.end:
@@ -128,7 +131,8 @@ class Wait:
         # Without a deadline, a mistake would hang the program.
         if left == inf and now() + PAUSE >= self._began + self._calls.nodes.timeout:
             return False
-        nodes, may_pass = self._calls.nodes, ERROR_CODES[error.code].repeat == "yes"
+        nodes = self._calls.nodes
+        may_pass = ERROR_CODES[error.code].repeat == "yes"
         return may_pass and (nodes.awaits_contact(error) or nodes.has_answered or isinstance(error, Refused))
 
     async def pause_until(self, moment: float) -> None:
@@ -136,7 +140,8 @@ class Wait:
 
     async def ask(self, call: Call, seconds: float) -> Answer:
         """Sends a long poll. If no connection is free, sends a short poll, since a queued call could miss news."""
-        call.is_optional, call.limits = self._owns_retries, self.limits
+        call.is_optional = self._owns_retries
+        call.limits = self.limits
         answer = await self.hold(call, seconds, inf)
         # A take can be slow because it needs a vote, so it must not hold up reads.
         kind = "attempts" if call.has_deadline else "short polls"
@@ -152,7 +157,8 @@ class Wait:
             return None
         try:
             call.uses_session = not has_socket
-            call.held_until, call.limits = now() + seconds, self.limits.before(cut_at)
+            call.held_until = now() + seconds
+            call.limits = self.limits.before(cut_at)
             return await self._calls.nodes.ask(call)
         except (Ended, NoSession):
             self.limits.check()
@@ -160,11 +166,14 @@ class Wait:
         finally:
             if has_socket:
                 polls.leave()
-            call.held_until, call.limits, call.uses_session = 0, self.limits, False
+            call.held_until = 0
+            call.limits = self.limits
+            call.uses_session = False
 
     async def briefly(self, request: Callable[[], Awaitable[_T]], kind: str = "short polls") -> _T:
         """Makes a request that doesn't wait. Each kind of request uses at most half of the ordinary sockets."""
-        line, arrived = self._calls.line(kind, size=MAX_CALLS // 2), now()
+        line = self._calls.line(kind, size=MAX_CALLS // 2)
+        arrived = now()
 
         def check() -> None:
             if self.limits.gives_up and self.limits.gives_up():

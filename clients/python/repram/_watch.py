@@ -81,7 +81,9 @@ class _Turns:
             for url in self.ready.keys() - urls:
                 if self.ready[url] <= moment:
                     del self.ready[url]
-            self._plan, self._plan_end, self._urls = sorted(urls, key=start)[::-1], inf, urls
+            self._plan = sorted(urls, key=start)[::-1]
+            self._plan_end = inf
+            self._urls = urls
         return previous if previous and start(previous) <= start(self._plan[-1]) else self._plan[-1]
 
     async def take(self, url: str, limits: Limits) -> None:
@@ -196,7 +198,8 @@ class _Watch:
         while True:
             urls = self._nodes.urls
             previous = self._last[0] if self._last and not self._nodes.liveness[self._last[0]].was_left else None
-            better, self._better = self._better, None
+            better = self._better
+            self._better = None
             url = better or turns.next(urls, previous)
             await turns.take(url, self._limits)
             try:
@@ -255,11 +258,14 @@ class _Watch:
     async def _follow(self, url: str, ready: Mapping[str, float]) -> AsyncGenerator[Change, None]:
         """Reports the changes from one connection. If the node is cut off, sets `_better` and ends."""
         last = self._last[1] if self._last and self._last[0] == url else None
-        is_behind, self._is_behind = self._is_behind and last is None, True
-        asked, self._was_listening = now(), False
+        is_behind = self._is_behind and last is None
+        self._is_behind = True
+        asked = now()
+        self._was_listening = False
         async with closing(self._events(url, last, self._values, self._limits)) as events:
             async for event in events:
-                kind, self._was_listening = event["kind"], True
+                kind = event["kind"]
+                self._was_listening = True
                 if kind == "cut-off":
                     better = await self._nodes.better_than(url, self._limits)
                     if better is not None and ready.get(better, 0) <= now():
@@ -275,7 +281,8 @@ class _Watch:
                 may_relist = kind != "hello" and now() >= self._relist_at
                 if (not self._has_answer and not is_behind) or may_relist:
                     await self._note_existing(url)
-                self._has_answer, self._failure = True, None
+                self._has_answer = True
+                self._failure = None
                 if has_gap:
                     async for missed in self._catch_up(url):
                         yield missed
@@ -360,7 +367,8 @@ class _Watch:
             if response.status != 200 or not response.is_from_node:
                 response.body = await connection.read_all(attempt)
                 raise await self._nodes.stream_rejection(url, call, attempt, response)
-            text, attempt.held = b"", inf
+            text = b""
+            attempt.held = inf
             # A forked child reconnects, because reading from this connection would take events from its parent.
             pid = os.getpid()
             while os.getpid() == pid:

@@ -13,11 +13,18 @@ from ._http import Connection
 from ._request import Attempt, Call
 
 _GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
-_CONTINUATION, _BINARY, _CLOSE, _PING, _PONG = 0, 2, 8, 9, 10
+
+# The opcodes of frames.
+_CONTINUATION = 0
+_BINARY = 2
+_CLOSE = 8
+_PING = 9
+_PONG = 10
 _FINAL = _MASKED = 0x80
 
 # The status codes of a Close frame.
-_NORMAL, _PROTOCOL_ERROR = struct.pack("!H", 1000), struct.pack("!H", 1002)
+_NORMAL = struct.pack("!H", 1000)
+_PROTOCOL_ERROR = struct.pack("!H", 1002)
 
 # Maximum size of a message from a node, in bytes. It has room for the largest answer to every poll of a session.
 _MAX_MESSAGE = 64 * 1024 * 1024
@@ -44,7 +51,8 @@ class WebSocket:
 
     async def send(self, data: bytes, attempt: Attempt, kind: int = _BINARY) -> None:
         """`data` must be shorter than 64 KiB."""
-        size, mask = len(data), os.urandom(4)
+        size = len(data)
+        mask = os.urandom(4)
         length = bytes([_MASKED | size]) if size < 126 else struct.pack("!BH", _MASKED | 126, size)
         masked = int.from_bytes(data, "big") ^ int.from_bytes((mask * (size // 4 + 1))[:size], "big")
         await self._connection.wire.send(bytes([_FINAL | kind]) + length + mask + masked.to_bytes(size, "big"), attempt)

@@ -133,7 +133,8 @@ class TlsWire:
 
     def __init__(self, wire: Wire, context: ssl.SSLContext, host: str):
         self._wire = wire
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
         # Certificates and SNI name a host without its trailing dot.
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host.removesuffix("."))
 

@@ -141,14 +141,16 @@ class Work:
         return TaskLease(self._queue, self._lease, worker_id(), self._retry_delay, self._halt)
 
     async def _worker(self, kind: Type[TakenTask]) -> None:
-        task, pid = None, os.getpid()
+        task = None
+        pid = os.getpid()
         try:
             while True:
                 task = task or await self._find_task(kind)
                 await self._run(task)
                 if task._lease.is_inherited:
                     return
-                following, task._lease.next = task._lease.next, None
+                following = task._lease.next
+                task._lease.next = None
                 task = None
                 if following is not None and following.is_started:
                     task = await self._take_now(kind, following)
@@ -259,7 +261,8 @@ class Work:
             await task._conclude(None, result)
         except BaseException as error:
             # The next task must not wait for `on_error`, which may be slow or may end the worker.
-            following, lease.next = lease.next, None
+            following = lease.next
+            lease.next = None
             if following is not None:
                 await following.cancel(error)
             raise
