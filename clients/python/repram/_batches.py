@@ -17,6 +17,7 @@ from typing import Any, Dict, List, Mapping, Optional, Union
 from ._error_codes import code_of_refusal
 from ._errors import ClientError, Ended, Full, Refused, may_have_happened, with_code
 from ._io import TICK, Asyncio, Limits, is_done_within
+from ._list_request import ListRequest, results_in
 from ._queue_calls import MAX_TASK_BYTES, QueueCalls
 from ._request import Answer, Call, EarlierAttempt
 
@@ -36,17 +37,12 @@ def item_of(parameters: Mapping[str, object], body: bytes) -> str:
     return json.dumps({**parameters, "value_base64": base64.b64encode(body).decode()}, separators=(",", ":"))
 
 
-class TaskList:
+class TaskList(ListRequest):
     """One request to `add-many` or `done-many`. `verb` is the single call's."""
 
     def __init__(self, queue: QueueCalls, verb: str, limits: Limits):
-        self.call = queue.post(f"{verb}-many", limits)
-        self.call.is_once = True
-        # Why the whole request failed.
-        self.error: Optional[ClientError] = None
+        super().__init__(queue.calls.nodes, queue.post(f"{verb}-many", limits))
         self._verb = verb
-        self._nodes = queue.calls.nodes
-        self._age = self._nodes.deadlines.stopwatch()
         self._count = self._bytes = 0
         self._results: List[Any] = []
 
@@ -61,13 +57,9 @@ class TaskList:
     async def send(self, items: List[str]) -> List[Outcome]:
         self.call.body = f'{{"tasks":[{",".join(items)}]}}'.encode()
         self._age = self._nodes.deadlines.stopwatch()
-        try:
-            answer = await self._nodes.ask(self.call)
-        except Ended:
-            raise
-        except ClientError as error:
-            self.error = error
-            return [self.doubt(error) if self.call.is_in_doubt else None] * len(items)
+        answer = await self._ask()
+        if answer is None:
+            return [self.doubt(self.error) if self.error and self.call.is_in_doubt else None] * len(items)
         self._results = results_in(answer.body, len(items))
         return [self._outcome_of(result) for result in self._results]
 
@@ -83,9 +75,6 @@ class TaskList:
             if result["status"] == 507
         }
 
-    def doubt(self, error: ClientError) -> EarlierAttempt:
-        return EarlierAttempt(error, self._age, self.call.deadline)
-
     def _outcome_of(self, result: Any) -> Outcome:
         status = result["status"]
         words = result.get("error", "")
@@ -98,17 +87,6 @@ class TaskList:
             return answer
         refusal = with_code(Refused(words, status), code)
         return self.doubt(refusal) if may_have_happened(refusal) else None
-
-
-def results_in(body: bytes, count: int) -> List[Any]:
-    """If the answer is unreadable, every outcome is unknown."""
-    try:
-        results = list(json.loads(body)["results"])
-        if len(results) == count and all(isinstance(result["status"], int) for result in results):
-            return results
-    except (ValueError, LookupError, TypeError):
-        pass
-    return [{"status": 504, "error": "the node gave no result for it"}] * count
 
 
 class _Batch:

@@ -108,7 +108,7 @@ class Calls:
 
     @property
     def timeout(self) -> float:
-        return self.open.timeout or self.nodes.timeout
+        return self.nodes.timeout_of(self.open)
 
     def within(self, timeout: Optional[Duration], per_request: bool = False) -> Calls:
         """Returns calls with their own timeout, which starts now. A listing needs one `per_request`."""

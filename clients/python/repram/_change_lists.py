@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import secrets
-from typing import Any, Dict, Iterator, List, Mapping, Optional
+from typing import Any, Dict, Iterator, Mapping
 
-from ._batches import results_in
 from ._calls import Calls
 from ._error_codes import code_of_refusal
-from ._errors import ClientError, Ended, Refused, may_have_happened, with_code
+from ._errors import ClientError, Refused, may_have_happened, with_code
+from ._list_request import ListRequest, results_in
 from ._request import Call, EarlierAttempt
 
 # After a lost answer, the keys go on one by one, and must still find their receipts. A larger body would also get a
@@ -32,33 +32,23 @@ def lists_of(items: Mapping[str, str]) -> Iterator[Dict[str, str]]:
         yield part
 
 
-class ChangeList:
+class ChangeList(ListRequest):
     """One request to `/v1/change`."""
 
     def __init__(self, calls: Calls, items: Mapping[str, str], query: str = ""):
-        self._nodes = calls.nodes
         self._keys = list(items)
         body = f'{{"changes":[{",".join(items.values())}]}}'.encode()
-        self.call = Call("POST", f"/v1/change{query}", calls.open, body=body, changes=self._keys[0], is_once=True)
+        super().__init__(calls.nodes, Call("POST", f"/v1/change{query}", calls.open, body=body, changes=self._keys[0]))
         self.call.list_id = secrets.token_urlsafe(12)
-        self._age = self._nodes.deadlines.stopwatch()
-        # Why the whole request failed.
-        self.error: Optional[ClientError] = None
         # The node's result for each key, if it has answered.
         self.results: Dict[str, Any] = {}
         self.is_cut_off = False
 
     async def send(self) -> None:
-        try:
-            answer = await self._nodes.ask(self.call)
-        except Ended:
-            raise
-        except ClientError as error:
-            self.error = error
-            return
-        results: List[Any] = results_in(answer.body, len(self._keys))
-        self.results = dict(zip(self._keys, results))
-        self.is_cut_off = answer.is_cut_off
+        answer = await self._ask()
+        if answer is not None:
+            self.results = dict(zip(self._keys, results_in(answer.body, len(self._keys))))
+            self.is_cut_off = answer.is_cut_off
 
     def error_of(self, key: str) -> ClientError:
         """Returns why the list didn't settle the key."""
@@ -74,4 +64,4 @@ class ChangeList:
         return self.call.is_in_doubt if self.error is not None else may_have_happened(self.error_of(key))
 
     def attempt_at(self, key: str) -> EarlierAttempt:
-        return EarlierAttempt(self.error_of(key), self._age, self.call.deadline)
+        return self.doubt(self.error_of(key))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, Dict, Generator, Iterable, Iterator, List, Literal, Mapping, Optional, Union, overload
@@ -465,6 +466,13 @@ class Repram:
         else:
             with claim:
                 yield claim
+
+
+def for_caches(client: Repram) -> Repram:
+    """Returns a view of the client whose `create` and `replace` leave room for other data, like `put` with `cache`."""
+    view = copy.copy(client)
+    view._calls = client._calls.using(cache=True)
+    return view
 
 
 def connect(

@@ -11,6 +11,7 @@ from ._calls import Calls
 from ._clock import STALE_ANSWER, now
 from ._errors import Refused
 from ._io import Limits, closing
+from ._pages import Pages
 from ._request import Call
 from ._results import Entry, KeyInfo
 from ._values import entry_in
@@ -37,27 +38,27 @@ async def list_keys(
     Lists keys page by page. A page ages while its consumer is busy or asleep. If a key may have expired by then, the
     listing asks again from there.
     """
-    cursor = {"cursor": after} if after else {}
-    while True:
-        path = calls.current(with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor))
+
+    async def fetch(cursor: Optional[str]) -> Any:
+        path = calls.current(with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, cursor=cursor))
         call = Call("GET", path, limits, is_optional=is_optional, is_local=calls.is_local)
         page = json.loads((await calls.nodes.ask(call, urls)).body)
-        items = page["keys"] or []
-        next_cursor = page.get("next_cursor")
-        arrived = now()
-        if not isinstance(items, list):
+        if not isinstance(page["keys"] or [], list):
             raise Refused("the server is not a REPRAM node: it did not return a list of keys", 200)
+        if cursor and page.get("next_cursor") == cursor:
+            raise Refused("the node returned the same page of keys twice", 200)
+        return page
+
+    pages = Pages(fetch, after or None)
+    async for page in pages:
+        items = page["keys"] or []
+        arrived = now()
         for place, item in enumerate(items):
             current = item if place == 0 or isinstance(item, str) else aged(item, now() - arrived)
             if current is None:
-                next_cursor = items[place - 1]["key"]
+                pages.continue_after(items[place - 1]["key"])
                 break
             yield current
-        if not next_cursor:
-            return
-        if next_cursor == cursor.get("cursor"):
-            raise Refused("the node returned the same page of keys twice", 200)
-        cursor = {"cursor": next_cursor}
 
 
 def aged(item: Mapping[str, Any], age: float) -> Optional[Mapping[str, Any]]:

@@ -14,6 +14,7 @@ from ._cipher import MARKER
 from ._errors import NotReadable
 from ._listing import with_query
 from ._own_name import fitted
+from ._pages import Pages
 from ._request import Call
 from ._results import Entry, LockInfo
 from ._values import entry_in
@@ -28,18 +29,18 @@ def list_locks(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerato
     utf8("prefix", prefix)
     if after is not None:
         utf8("option 'after'", after)
-    return _pages(calls, prefix, after)
+    return _locks(calls, prefix, after)
 
 
-async def _pages(calls: Calls, prefix: str, cursor: Optional[str]) -> AsyncGenerator[LockInfo, None]:
-    while True:
+async def _locks(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerator[LockInfo, None]:
+    async def fetch(cursor: Optional[str]) -> Any:
         path = calls.current(with_query("/v1/locks", prefix=prefix, cursor=cursor))
-        page = json.loads((await calls.nodes.ask(Call("GET", path, calls.open, is_local=calls.is_local))).body)
+        return json.loads((await calls.nodes.ask(Call("GET", path, calls.open, is_local=calls.is_local))).body)
+
+    async for page in Pages(fetch, after):
         for item in page["locks"]:
             if stored := entry_in(item) or await calls.read_stored(item["key"]):
                 yield _lock_in(calls, stored, item["waiting"])
-        if not (cursor := page.get("next_cursor")):
-            return
 
 
 def _lock_in(calls: Calls, stored: Entry, waiting: bool) -> LockInfo:

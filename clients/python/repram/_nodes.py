@@ -280,7 +280,7 @@ class Nodes:
         Raises if no cluster has a majority. If no node answers soon, this returns without a choice. The call then
         checks the nodes in turn, and `vet` chooses.
         """
-        await self._choose(limits, now() + min((limits.timeout or self.timeout) / 2, _READY))
+        await self._choose(limits, now() + min(self.timeout_of(limits) / 2, _READY))
         first = self.urls[0]
         if self.liveness[first].is_cut_off and (better := await self.better_than(first, limits)):
             self._prefer(better)
@@ -426,7 +426,11 @@ class Nodes:
         if is_unclear and self.can_fail_over and not self.is_closed and node and node.heard_at < attempt.began:
             node.suspect()
 
-    def timeout_for(self, limits: Limits, spent: float = 0) -> float:
+    def timeout_of(self, limits: Limits) -> float:
+        """Returns the call's own timeout, or else the client's."""
+        return limits.timeout or self.timeout
+
+    def seconds_left(self, limits: Limits, spent: float = 0) -> float:
         """Returns the seconds that a request may take from now, including its retries."""
         if limits.timeout is None:
             return max(self.timeout - spent, min(self.timeout, _LEAST_LEFT))
@@ -434,7 +438,7 @@ class Nodes:
 
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
         """Runs a call on the first node that can answer it. `Retries` decides which nodes get it, and how often."""
-        end = call.clock.now() + self.timeout_for(call.limits, call.spent)
+        end = call.clock.now() + self.seconds_left(call.limits, call.spent)
         if not self.identities.is_chosen:
             await self.choose_cluster(call.limits)
         preferred = self.urls_for(call.is_local)[0]

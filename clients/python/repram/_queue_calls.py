@@ -24,6 +24,7 @@ from ._errors import (
 )
 from ._io import Limits
 from ._listing import with_query
+from ._pages import Pages
 from ._request import Answer, Call
 from ._results import QueueInfo, QueueStats
 from ._retry_policy import AGAIN
@@ -54,15 +55,12 @@ def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int], int]:
 
 async def list_queues(calls: Calls, prefix: str) -> List[QueueInfo]:
     utf8("prefix", prefix)
-    queues: List[QueueInfo] = []
-    cursor = None
-    while True:
+
+    async def fetch(cursor: Optional[str]) -> Any:
         path = with_query("/v1/queues", prefix=prefix or None, cursor=cursor)
-        call = Call("GET", path, calls.open, feature="queues")
-        page = json.loads((await calls.nodes.ask(call)).body)
-        queues += (QueueInfo(*_counts(item), item["name"]) for item in page["queues"])
-        if not (cursor := page.get("next_cursor")):
-            return queues
+        return json.loads((await calls.nodes.ask(Call("GET", path, calls.open, feature="queues"))).body)
+
+    return [QueueInfo(*_counts(item), item["name"]) async for page in Pages(fetch) for item in page["queues"]]
 
 
 class QueueCalls:
@@ -185,15 +183,14 @@ class QueueCalls:
 
     async def clear(self) -> int:
         cleared = 0
-        cursor = None
         with unknown_if(lambda: cleared > 0, f"queue {self.name!r} was only partly cleared"):
-            while True:
-                call = self.post("clear", self.calls.open, cursor=cursor)
-                answer = await self.settle(call, f"queue {self.name!r} may or may not have been cleared")
-                page = json.loads(answer.body)
+            async for page in Pages(self._clear_page):
                 cleared += int(page["cleared"])
-                if not (cursor := page.get("next_cursor")):
-                    return cleared
+        return cleared
+
+    async def _clear_page(self, cursor: Optional[str]) -> Any:
+        call = self.post("clear", self.calls.open, cursor=cursor)
+        return json.loads((await self.settle(call, f"queue {self.name!r} may or may not have been cleared")).body)
 
     async def requeue(self, id: str, attempt_id: Optional[str]) -> bool:
         utf8("id", id)
@@ -232,10 +229,6 @@ class QueueCalls:
         return self._listed(state)
 
     async def _listed(self, state: Optional[str]) -> AsyncGenerator[Any, None]:
-        cursor = None
-        while True:
-            page = await self._get(with_query("/tasks", state=state, cursor=cursor))
+        async for page in Pages(lambda cursor: self._get(with_query("/tasks", state=state, cursor=cursor))):
             for item in page["tasks"]:
                 yield item
-            if not (cursor := page.get("next_cursor")):
-                return

@@ -56,7 +56,8 @@ class Sender(Protocol):
     served_by: Optional[str]
 
     def urls_for(self, is_local: bool) -> Tuple[str, ...]: ...
-    def timeout_for(self, limits: Limits) -> float: ...
+    def timeout_of(self, limits: Limits) -> float: ...
+    def seconds_left(self, limits: Limits) -> float: ...
     def attempt(self, url: str, call: Call, end: float, stays: bool) -> Attempt: ...
     def avoid(self, url: str) -> None: ...
     async def denied_by(self, url: str, limits: Limits) -> None: ...
@@ -145,7 +146,7 @@ class Retries:
         if call.earlier and (deadline := call.earlier.deadline) and not call.is_guarded:
             await call.limits.pause(deadline.end - now())
             self._nodes.deadlines.waited_out(deadline)
-            self.end = call.clock.now() + self._nodes.timeout_for(call.limits)
+            self.end = call.clock.now() + self._nodes.seconds_left(call.limits)
 
     async def _try_nodes(self) -> Tuple[str, Answer]:
         call = self._call
@@ -194,7 +195,7 @@ class Retries:
             return False
         self._rereads += 1
         call.held_until = 0
-        self.end = call.clock.now() + (call.limits.timeout or self._nodes.timeout)
+        self.end = call.clock.now() + self._nodes.timeout_of(call.limits)
         self._queue.insert(0, (0, url))
         return True
 
@@ -399,6 +400,6 @@ class Retries:
             joined._is_silence = any(isinstance(error, NotReachable) and error._is_silence for error in errors)
             return joined
         if isinstance(said[0], Busy) and said[0].retry_after < inf:
-            timeout = self._call.limits.timeout or self._nodes.timeout
+            timeout = self._nodes.timeout_of(self._call.limits)
             said[0].args = (f"{said[0]}; cannot retry within the {timeout:g} s timeout",)
         return said[0]

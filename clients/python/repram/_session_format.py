@@ -21,6 +21,7 @@ _ABANDON = 31
 _PLAIN = 0
 _QUORUM = 1
 _FAILOVER = 2
+
 _CUT_OFF = 0x8000
 
 # No poll has this id.

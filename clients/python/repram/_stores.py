@@ -7,10 +7,9 @@ from functools import partial
 from itertools import islice
 from typing import Any, Callable, Dict, Hashable, Iterable, List, Mapping, Optional, Tuple, TypeVar, Union
 
-from ._arguments import MAX_KEY_BYTES, MAX_TTL, base_url, lifetime
-from ._client import Repram, connect
+from ._arguments import MAX_KEY_BYTES, MAX_TTL, base_url
+from ._client import Repram, connect, for_caches
 from ._errors import BadUsage, Full, Refused, TooLarge
-from ._io import run_blocking
 from ._many import KeysNotChanged
 from ._patience import TIMEOUT, Patience
 from ._results import Entry
@@ -44,6 +43,7 @@ class Cluster:
 
     def __init__(self, client: Repram):
         self.client = client
+        self._caching = for_caches(client)
         self._patience = Patience()
 
     def run(self, call: Callable[..., _T], *arguments: object, **options: object) -> _T:
@@ -78,14 +78,13 @@ class Cluster:
         """Returns the keys whose values didn't fit."""
         return self.write(_change_many, self.client.put_many, values, ttl=ttl, cache=True, tolerated=(Full, TooLarge))
 
-    def cache_if(self, condition: Mapping[str, str], key: str, body: bytes, ttl: Optional[float]) -> bool:
-        """A `create` or `replace` that leaves room for other data, as `cache_many` does. `condition` has its header."""
+    def cache_new(self, key: str, body: bytes, ttl: Optional[float]) -> bool:
+        """A `create` that leaves room for other data, as `cache_many` does."""
+        return self.write(self._caching.create, key, body, ttl=ttl, hold=False) is not None
 
-        def write(ttl: float, exact_ttl: Optional[bool] = None) -> object:
-            calls = self.client._calls.using(exact_ttl=exact_ttl, hold=False, cache=True)
-            return run_blocking(calls.write(key, body, lifetime(ttl), dict(condition)))
-
-        return self.write(write, ttl=ttl) is not None
+    def cache_instead_of(self, old: Entry, body: bytes, ttl: Optional[float]) -> bool:
+        """Like `cache_new`, for `replace`."""
+        return self.write(self._caching.replace, old.key, body, etag=old, ttl=ttl, hold=False) is not None
 
     def delete(self, key: str) -> bool:
         return self.run(self.client.delete, key, hold=False)

@@ -20,6 +20,7 @@ _BINARY = 2
 _CLOSE = 8
 _PING = 9
 _PONG = 10
+
 _FINAL = _MASKED = 0x80
 
 # The status codes of a Close frame.

@@ -124,11 +124,11 @@ class RepramCache(BaseCache):
             return False
 
     def _add(self, name: str, body: bytes, ttl: Optional[float]) -> bool:
-        while not self._cluster.cache_if({"If-None-Match": "*"}, name, body, ttl):
+        while not self._cluster.cache_new(name, body, ttl):
             entry = self._read_any(name)
             if is_genuine(entry):
                 return False
-            if entry and self._cluster.cache_if({"If-Match": entry.version}, name, body, ttl):
+            if entry and self._cluster.cache_instead_of(entry, body, ttl):
                 break
         return True
 
