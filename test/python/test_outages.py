@@ -12,7 +12,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import URLS, dials_of, served, sessions_only, stand_in
+from support import URLS, dials_of, served, sessions_only, stand_in, timeouts_stopped_until
 
 
 def refusing_at_first(client, count):
@@ -150,7 +150,25 @@ class Outages(unittest.TestCase):
             finally:
                 over.set()
         self.assertEqual(["no majority" in str(error) for error in errors], [True] * 200)
+        self.assertEqual({type(error) for error in errors}, {repram.Busy})
         self.assertLess(len(probes), 20)
+
+    def test_an_update_reports_the_refusal_of_its_read_if_its_time_ends_during_a_repeat(self):
+        over = threading.Event()
+        reads = []
+
+        def respond(_, path):
+            reads.append(path)
+            if len(reads) > 1:
+                over.wait()
+            return 503, {"Retry-After": 0}, "Quorum not reached"
+
+        with served(stand_in(respond)) as url, connect(url, timeout=1) as client:
+            try:
+                with timeouts_stopped_until(lambda: len(reads) > 1), self.assertRaisesRegex(repram.Busy, "Quorum"):
+                    client.update("k", lambda _: 1)
+            finally:
+                over.set()
 
     def test_waits_give_up_while_a_node_that_is_cut_off_holds_every_call(self):
         mark = {"X-REPRAM-Cut-Off": "true"}
@@ -176,7 +194,8 @@ class Outages(unittest.TestCase):
                 errors = [call.exception(60) for call in [threads.submit(call, url) for call in calls]]
             finally:
                 over.set()
-        self.assertEqual([type(error) for error in errors], [repram.NotReachable] * 2 + [repram.OutcomeUnknown] * 3)
+        self.assertEqual([type(error) for error in errors], [repram.Busy] * 2 + [repram.OutcomeUnknown] * 3)
+        self.assertEqual([error.code for error in errors[:2]], ["unavailable"] * 2)
         self.assertEqual(["no majority" in str(error) for error in errors], [True] * 5)
 
     def test_a_claim_that_overruns_its_wait_gives_up_only_without_a_majority(self):

@@ -7,6 +7,8 @@ from typing import Any, Mapping, Optional, Tuple, TypeVar
 
 from ._error_codes import ERROR_CODES, code_of_status
 
+NO_MAJORITY = "the wait is over, and no majority of the voters is answering"
+
 
 class ClientError(Exception):
     """Base class of all errors that this client raises."""
@@ -119,7 +121,7 @@ class Full(Refused):
 
 
 class Busy(Refused):
-    """The nodes are overloaded, this client is being rate limited, or `update` ran out of time."""
+    """The nodes are overloaded or lack a majority, this client is being rate limited, or `update` ran out of time."""
 
 
 class TimeUp(OSError):
@@ -198,3 +200,8 @@ def may_have_happened(error: ClientError) -> bool:
 
 def timed_out(verb: str, key: str, timeout: float, why: str) -> Busy:
     return with_code(Busy(f"did not {verb} {key!r} within the {timeout:g} s timeout: {why}", 409), "timed_out")
+
+
+def no_majority() -> Busy:
+    """The error of a wait that has overrun its deadline, and has changed nothing."""
+    return with_code(Busy(NO_MAJORITY, 503, retry_after=1), "unavailable")

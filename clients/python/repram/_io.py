@@ -248,6 +248,9 @@ class Limits:
     timeout_end: float = inf
     """When `timeout` ends, if all requests of the call share it."""
 
+    def has_given_up(self) -> bool:
+        return self.gives_up is not None and self.gives_up()
+
     def timeout_left(self) -> float:
         return inf if self.timeout is None else min(self.timeout, self.timeout_end - now())
 

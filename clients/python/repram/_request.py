@@ -11,7 +11,7 @@ from ._cipher import MARKER
 from ._clock import STALE_ANSWER, CallClock, now
 from ._deadlines import Deadline, Deadlines
 from ._error_codes import code_of_refusal
-from ._errors import ClientError, TimeUp
+from ._errors import NO_MAJORITY, ClientError, TimeUp
 from ._io import POLL, TICK, Limits
 from ._liveness import CHECK, Liveness
 from ._results import Entry
@@ -19,8 +19,6 @@ from ._retry_policy import REPEAT_ADD, Kind
 
 # Compressing proxies turn the ETag "a-b" into W/"a-b" or "a-b-gzip".
 _ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
-
-NO_MAJORITY = "the wait is over, and no majority of the voters is answering"
 
 # The query string of a quorum read.
 QUORUM = "?consistency=quorum"
@@ -305,7 +303,7 @@ class Attempt:
 
     def next_wait(self, waited: float) -> float:
         """Returns how long to wait for data before asking again, or raises if the attempt is over."""
-        if waited >= POLL and (gives_up := self.call.limits.gives_up) and gives_up():
+        if waited >= POLL and self.call.limits.has_given_up():
             raise TimeUp(NO_MAJORITY)
         left = min(self.left(), TICK)
         if self.liveness is None:

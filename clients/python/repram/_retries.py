@@ -24,6 +24,7 @@ from ._errors import (
     is_passing,
     is_unsuitable,
     may_have_happened,
+    no_majority,
 )
 from ._failures import unreachable
 from ._identities import Identities
@@ -159,7 +160,7 @@ class Retries:
                 await call.limits.pause(at - call.clock.now())
             asked = call.clock.now()
             # The pause can overrun the deadline if this process is busy.
-            if self.errors and (asked >= self.end or (call.limits.gives_up and call.limits.gives_up())):
+            if self.errors and (asked >= self.end or call.limits.has_given_up()):
                 break
             call.update_wait()
             # Split the remaining time so that one slow node can't use all of it.
@@ -396,6 +397,9 @@ class Retries:
         # Prefer a node's response to a connection error.
         said = [e for e in errors if not (isinstance(e, NotReachable) or is_unsuitable(e) or is_denial(e))]
         if not said:
+            # A node has answered the majority check, so it is reachable. A call in doubt reports its first error.
+            if self._call.limits.has_given_up() and not self._call.is_in_doubt:
+                return no_majority()
             joined = NotReachable("; ".join(map(str, errors)))
             joined._is_silence = any(isinstance(error, NotReachable) and error._is_silence for error in errors)
             return joined

@@ -16,6 +16,7 @@ from ._batches import ask_together
 from ._clock import now
 from ._doubt import unknown_if
 from ._errors import (
+    NO_MAJORITY,
     ClaimLost,
     ClientError,
     Ended,
@@ -33,7 +34,7 @@ from ._lease import Lease
 from ._listing import with_query
 from ._outcomes import Failure, error_body
 from ._queue_calls import Ask, QueueCalls
-from ._request import NO_MAJORITY, Answer, Call
+from ._request import Answer, Call
 from ._retry_policy import AGAIN
 from ._waiting import PAUSE, Next, Wait, until_contact
 
@@ -231,7 +232,7 @@ class TaskLease(Lease):
             except ClientError as error:
                 # A lost response may have carried a task, so even a take that doesn't wait asks again.
                 is_open = call.is_in_doubt and is_passing(error) and not is_block(error)
-                if is_open and waiting.limits.gives_up and waiting.limits.gives_up():
+                if is_open and waiting.limits.has_given_up():
                     raise OutcomeUnknown(f"{_MAY_BE_TAKEN}: {NO_MAJORITY}") from error
                 if not (is_open and waiting.end <= now() < settles_until):
                     raise

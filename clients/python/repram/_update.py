@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from math import inf
 from typing import Any, Awaitable, Callable, Optional
 
 from ._arguments import KEEP, Duration, body_of, lifetime, lifetime_or_keep, path_of
 from ._calls import Calls
 from ._clock import now
-from ._errors import BadUsage, Busy, Ended, NotReachable, timed_out
+from ._errors import BadUsage, Busy, Ended, timed_out
 from ._lines import SharedRead, Turn
 from ._results import Entry, Updated
 
@@ -68,11 +69,11 @@ class Update:
 
     async def _read(self, calls: Calls) -> SharedRead:
         began = now()
-        try:
-            stored = await calls.using(quorum=True).read_stored(self._key, calls.open.before(self._end))
-        except Ended:
-            calls.open.check()
-            raise NotReachable("no node responded in time") from None
+        # Unlike a deadline, a timeout lets the read raise the nodes' own error, such as a missing majority.
+        limits = replace(calls.open, timeout=self._timeout, timeout_end=self._end)
+        stored = await calls.using(quorum=True).read_stored(self._key, limits)
+        if now() >= self._end:
+            raise self._timed_out("the nodes answered too slowly")
         return SharedRead(began, now() - began, None if stored is None else calls.decrypted(stored))
 
     async def _write(self, calls: Calls, entry: Optional[Entry], value: object) -> Optional[Updated]:

@@ -10,12 +10,22 @@ from typing import Awaitable, Callable, Optional, TypeVar, Union
 from ._calls import Calls
 from ._clock import now
 from ._error_codes import ERROR_CODES
-from ._errors import ClientError, Ended, NotReachable, Refused, blocks_for, is_block, is_passing, may_have_happened
+from ._errors import (
+    ClientError,
+    Ended,
+    NotReachable,
+    Refused,
+    blocks_for,
+    is_block,
+    is_passing,
+    may_have_happened,
+    no_majority,
+)
 from ._io import TICK, Limits
 from ._nodes import Nodes
 from ._overrun import Probe, while_majority
 from ._pool import MAX_CALLS
-from ._request import NO_MAJORITY, Answer, Call
+from ._request import Answer, Call
 from ._retry_policy import AGAIN
 from ._sessions import NoSession
 
@@ -176,8 +186,8 @@ class Wait:
         arrived = now()
 
         def check() -> None:
-            if self.limits.gives_up and self.limits.gives_up():
-                raise NotReachable(NO_MAJORITY)
+            if self.limits.has_given_up():
+                raise no_majority()
             if now() >= max(self.end, arrived, line.moved) + self._calls.nodes.timeout:
                 raise NotReachable("no node responded in time")
 
