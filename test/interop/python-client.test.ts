@@ -117,6 +117,11 @@ test.concurrent.for(classes('test_outcomes.FullNode', 'test_defaults.SmallNode')
   },
 );
 
+test.concurrent.for(classes('test_examples.Examples'))('%s passes on an empty node', async (name) => {
+  const node = await startTestNode();
+  await runPythonTests(name, [node]).finally(() => node.stop());
+});
+
 test.concurrent.for(classes('test_access.Https'))('%s passes on a node with a custom CA', async (name, context) => {
   const certificates = await Certificates.create('ca');
   context.onTestFinished(() => certificates.remove());

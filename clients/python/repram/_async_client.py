@@ -66,7 +66,12 @@ class AsyncRepram:
         await self.close()
 
     async def close(self) -> None:
-        """Releases the client's locks and tasks, stops `keep` and ends its calls. Closing is optional."""
+        """
+        Releases the client's locks and tasks, stops `keep` and ends its calls. Closing is optional.
+
+            await repram.put("greeting", "hello")
+            await repram.close()
+        """
         self._calls.open.stop.set()
         await asyncio.wrap_future(in_thread(self._calls.close, or_here=True))
 
@@ -82,6 +87,12 @@ class AsyncRepram:
         force: bool = False,
         timeout: Optional[Duration] = None,
     ) -> Written:
+        """
+        Writes a value, replacing any existing one. See `Repram.put`.
+
+            await repram.put("greeting", "hello", ttl="10m")
+            await repram.put("users/ada", {"role": "admin"}, ttl="1h")
+        """
         calls = self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force).within(timeout)
         put = partial(calls.put, cache=cache)
         return await _write(calls, "write", put, key, body_of(value), lifetime(ttl))
@@ -96,6 +107,11 @@ class AsyncRepram:
         quorum: Optional[bool] = None,
         timeout: Optional[Duration] = None,
     ) -> Dict[str, Written]:
+        """
+        Like `put` for each key, in few requests. See `Repram.put_many`.
+
+            await repram.put_many({"users/ada": "online", "users/bob": "away"}, ttl="10m")
+        """
         calls = self._calls.using(exact_ttl=exact_ttl, quorum=quorum).within(timeout)
         return await ManyPuts(calls, values, lifetime(ttl), cache).run_in_order()
 
@@ -109,6 +125,12 @@ class AsyncRepram:
         hold: Optional[bool] = None,
         timeout: Optional[Duration] = None,
     ) -> Optional[Decided]:
+        """
+        Writes a value only if the key doesn't exist, and returns `None` if it does. See `Repram.create`.
+
+            if await repram.create("welcomed/ada", "yes", ttl="24h"):
+                print("send the mail")  # send the mail
+        """
         calls = self._calls.using(exact_ttl=exact_ttl, hold=hold).within(timeout)
         condition = {"If-None-Match": "*"}
         return await _write(calls, "write", calls.write, key, body_of(value), lifetime(ttl), condition)
@@ -125,6 +147,14 @@ class AsyncRepram:
         force: bool = False,
         timeout: Optional[Duration] = None,
     ) -> Optional[Decided]:
+        """
+        Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. See
+        `Repram.replace`.
+
+            written = await repram.put("orders/7", "paid")
+            if await repram.replace("orders/7", "shipped", etag=written, ttl="keep"):
+                print("nobody wrote in between")  # nobody wrote in between
+        """
         calls = self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).within(timeout)
         condition = {"If-Match": tag_of(etag)}
         return await _write(calls, "write", calls.write, key, body_of(value), lifetime_or_keep(ttl), condition)
@@ -141,7 +171,13 @@ class AsyncRepram:
         force: bool = False,
         timeout: Optional[Duration] = None,
     ) -> Optional[Updated]:
-        """`fn` runs in the event loop, and may be a coroutine function."""
+        """
+        Changes a value with `fn`, which may run several times. See `Repram.update`. `fn` runs in the event loop, and
+        may be a coroutine function.
+
+            await repram.update("cart", lambda entry: [*entry.json(), "tea"] if entry else ["tea"])
+            print(await repram.get_json("cart"))  # ['tea']
+        """
         calls = self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).within(timeout)
         update = Update(key, fn, ttl, initial_ttl, calls.timeout)
         return await calls.in_order("update", key, partial(update.run, calls, calls.limited))
@@ -156,7 +192,13 @@ class AsyncRepram:
         exact_ttl: Optional[bool] = None,
         timeout: Optional[Duration] = None,
     ) -> Count:
-        """Doesn't wait for this client's other writes to the key, so that the nodes can decide many calls at once."""
+        """
+        Adds to a whole number, unless that would pass `limit`. See `Repram.increment`. Doesn't wait for this client's
+        other writes to the key, so that the nodes can decide many calls at once.
+
+            count = await repram.increment("logins/ada", limit=5, initial_ttl="1m")
+            print(count.counted, count.value)  # True 1
+        """
         calls = self._calls.using(exact_ttl=exact_ttl).within(timeout)
         return await calls.limited(increment, calls, key, by, limit, initial_ttl)
 
@@ -171,12 +213,24 @@ class AsyncRepram:
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> AsyncQueue:
-        """Sends nothing, so it needs no `await`."""
+        """
+        Returns a queue, like `Repram.queue`. It sends nothing, so it needs no `await`.
+
+            queue = repram.queue("thumbnails", max_attempts=3)
+            await queue.add("cat.png")
+        """
         return AsyncQueue(
             QueueCalls(self._calls.using(exact_ttl=exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
         )
 
     async def queues(self, prefix: str = "", *, timeout: Optional[Duration] = None) -> List[QueueInfo]:
+        """
+        Returns the queues that have tasks.
+
+            await repram.queue("thumbnails").add("cat.png")
+            for info in await repram.queues():
+                print(info.name, info.waiting)  # thumbnails 1
+        """
         calls = self._calls.within(timeout)
         return await calls.limited(list_queues, calls, prefix)
 
@@ -189,22 +243,46 @@ class AsyncRepram:
         force: bool = False,
         timeout: Optional[Duration] = None,
     ) -> bool:
+        """
+        Deletes a value, optionally only if its version matches `etag`. See `Repram.delete`.
+
+            await repram.put("greeting", "hello")
+            print(await repram.delete("greeting"))  # True
+        """
         calls = self._calls.using(hold=hold, force=force).within(timeout)
         return await _write(calls, "delete", calls.delete, key, tag_of(etag))
 
     async def delete_many(
         self, keys: Iterable[str], *, hold: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Dict[str, bool]:
+        """
+        Like `delete` for each key, in few requests. See `Repram.delete_many`.
+
+            await repram.put("users/ada", "online")
+            print(await repram.delete_many(["users/ada", "users/bob"]))  # {'users/ada': True, 'users/bob': False}
+        """
         return await ManyDeletes(self._calls.using(hold=hold).within(timeout), keys).run_in_order()
 
     async def get(
         self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Optional[str]:
+        """
+        Returns the value as a string, or `None` if the key doesn't exist. See `Repram.get`.
+
+            await repram.put("greeting", "hello")
+            print(await repram.get("greeting"))  # hello
+        """
         calls = self._calls.using(quorum=quorum).within(timeout)
         entry = await calls.limited(calls.read, key)
         return None if entry is None else entry.text()
 
     async def get_json(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> Any:
+        """
+        Like `get`, but parses the value as JSON.
+
+            await repram.put("users/ada", {"role": "admin"})
+            print(await repram.get_json("users/ada"))  # {'role': 'admin'}
+        """
         calls = self._calls.using(quorum=quorum).within(timeout)
         entry = await calls.limited(calls.read, key)
         return None if entry is None else entry.json()
@@ -212,6 +290,12 @@ class AsyncRepram:
     async def get_bytes(
         self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Optional[bytes]:
+        """
+        Like `get`, but returns the value as bytes.
+
+            await repram.put("logo", b"GIF89a")
+            print(await repram.get_bytes("logo"))  # b'GIF89a'
+        """
         calls = self._calls.using(quorum=quorum).within(timeout)
         entry = await calls.limited(calls.read, key)
         return None if entry is None else entry.value
@@ -219,22 +303,50 @@ class AsyncRepram:
     async def get_entry(
         self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Optional[Entry]:
+        """
+        Returns the value with its TTL and version.
+
+            await repram.put("greeting", "hello", ttl="10m")
+            if entry := await repram.get_entry("greeting"):
+                print(entry.text(), entry.ttl)  # hello 600
+        """
         calls = self._calls.using(quorum=quorum).within(timeout)
         return await calls.limited(calls.read, key)
 
     async def get_many(
         self, keys: Iterable[str], *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Dict[str, Entry]:
+        """
+        Reads many keys in few requests. See `Repram.get_many`.
+
+            await repram.put("users/ada", "online")
+            entries = await repram.get_many(["users/ada", "users/bob"])
+            for key, entry in entries.items():
+                print(key, entry.text())  # users/ada online
+        """
         calls = self._calls.using(quorum=quorum).within(timeout)
         return await calls.limited(read_many, calls, keys)
 
     async def get_info(
         self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Optional[KeyInfo]:
+        """
+        Returns the size, TTL and version without transferring the value.
+
+            await repram.put("greeting", "hello", ttl="10m")
+            if info := await repram.get_info("greeting"):
+                print(info.size, info.ttl)  # 5 600
+        """
         calls = self._calls.using(quorum=quorum).within(timeout)
         return await calls.limited(calls.info, key)
 
     async def exists(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> bool:
+        """
+        Returns whether the key has a value.
+
+            await repram.put("greeting", "hello")
+            print(await repram.exists("greeting"))  # True
+        """
         return await self.get_info(key, quorum=quorum, timeout=timeout) is not None
 
     @overload
@@ -253,6 +365,13 @@ class AsyncRepram:
         after: Optional[Tag] = None,
         quorum: Optional[bool] = None,
     ) -> Optional[Entry]:
+        """
+        Returns as soon as the key has a value. See `Repram.wait`.
+
+            await repram.put("result", "42")
+            if entry := await repram.wait("result", timeout="30s"):
+                print(entry.text())  # 42
+        """
         return await wait(self._calls.using(quorum=quorum), key, timeout, after)
 
     async def keep(
@@ -264,7 +383,13 @@ class AsyncRepram:
         exact_ttl: Optional[bool] = None,
         quorum: Optional[bool] = None,
     ) -> AsyncPresence:
-        """If `value` is a function, it runs in the event loop, and may be a coroutine function."""
+        """
+        Writes a value and renews it until you call `stop`, like `Repram.keep`. If `value` is a function, it runs in the
+        event loop, and may be a coroutine function.
+
+            with await repram.keep("workers/a", "ready", ttl="30s"):
+                print(await repram.get("workers/a"))  # ready
+        """
         keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
             return await self._calls.in_order("write", key, lambda _: keeper.begin(AsyncPresence))
@@ -280,7 +405,13 @@ class AsyncRepram:
         quorum: Optional[bool] = None,
         timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[LockInfo, None]:
-        """Use it with `async for`."""
+        """
+        Lists the locks whose keys start with `prefix`, sorted by key.
+
+            async with repram.claim("reports/daily", value="page 1"):
+                async for lock in repram.locks("reports/"):
+                    print(lock.key, lock.value)  # reports/daily page 1
+        """
         async for lock in list_locks(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after):
             yield lock
 
@@ -292,7 +423,13 @@ class AsyncRepram:
         quorum: Optional[bool] = None,
         timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[str, None]:
-        """Use it with `async for`."""
+        """
+        Lists the keys that start with `prefix`, in byte order. See `Repram.keys`.
+
+            await repram.put("users/ada", "online")
+            async for key in repram.keys("users/"):
+                print(key)  # users/ada
+        """
         async for key in key_names(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after):
             yield key
 
@@ -335,7 +472,13 @@ class AsyncRepram:
         values: bool = False,
         timeout: Optional[Duration] = None,
     ) -> AsyncGenerator[Union[KeyInfo, Entry], None]:
-        """Use it with `async for`."""
+        """
+        Like `keys`, with the metadata of each key. See `Repram.list`.
+
+            await repram.put("users/ada", "online")
+            async for entry in repram.list("users/", values=True):
+                print(entry.key, entry.text())  # users/ada online
+        """
         calls = self._calls.using(quorum=quorum).within(timeout, per_request=True)
         async for item in key_entries(calls, prefix, after) if values else key_infos(calls, prefix, after):
             yield item
@@ -343,7 +486,14 @@ class AsyncRepram:
     async def watch(
         self, prefix: str = "", *, existing: bool = False, values: bool = False, timeout: Optional[Duration] = None
     ) -> AsyncGenerator[Change, None]:
-        """Use it with `async for`."""
+        """
+        Reports every write, expiry and delete under `prefix` at least once. See `Repram.watch`.
+
+            await repram.put("users/ada", "online")
+            async for change in repram.watch("users/", existing=True):
+                print(change.kind, change.key)  # written users/ada
+                break
+        """
         changes = watch(self._calls, prefix, existing, values, timeout)
         try:
             async for change in changes:
@@ -355,7 +505,12 @@ class AsyncRepram:
     async def claim(
         self, key: str, ttl: Optional[Duration] = None, *, value: object = None, exact_ttl: Optional[bool] = None
     ) -> AsyncIterator[AsyncClaim]:
-        """Waits for the lock and holds it during an `async with` block. To limit the wait, use `try_claim`."""
+        """
+        Waits for the lock and holds it during an `async with` block. To limit the wait, use `try_claim`.
+
+            async with repram.claim("report") as held:
+                print("working on", held.key)  # working on report
+        """
         async with self.try_claim(key, ttl, wait=None, value=value, exact_ttl=exact_ttl) as held:
             assert held is not None
             yield held
@@ -370,7 +525,13 @@ class AsyncRepram:
         value: object = None,
         exact_ttl: Optional[bool] = None,
     ) -> AsyncIterator[Optional[AsyncClaim]]:
-        """Like `claim`, but the block gets `None` if the lock is still taken after `wait`."""
+        """
+        Like `claim`, but the block gets `None` if the lock is still taken after `wait`.
+
+            async with repram.try_claim("report", wait="5s") as held:
+                if held:
+                    print("working on", held.key)  # working on report
+        """
         lease = lease_for(self._calls, key, value)
         try:
             claim = await acquire(self._calls.using(exact_ttl=exact_ttl), lease, ttl, wait)
@@ -402,7 +563,12 @@ def connect_async(
     name: NameOption = None,
     discover: Optional[bool] = None,
 ) -> AsyncRepram:
-    """Like `connect`, for asyncio. It sends nothing, so it needs no `await`."""
+    """
+    Like `connect`, for asyncio. It sends nothing, so it needs no `await`.
+
+        async with connect_async("http://127.0.0.1:8080,http://127.0.0.1:8081") as repram:
+            await repram.put("greeting", "hello", ttl="10m")
+    """
     return AsyncRepram(
         connect(
             nodes,

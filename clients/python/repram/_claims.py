@@ -87,7 +87,14 @@ class Claim(Handle):
         return self._lease.expires_in
 
     def check(self) -> None:
-        """Raises `ClaimLost` if the lock was lost."""
+        """
+        Raises `ClaimLost` if the lock was lost.
+
+            with repram.claim("report") as held:
+                for page in range(3):
+                    held.check()
+                    repram.put(f"pages/{page}", "done")
+        """
         lease = self._lease
         if lease.is_inherited:
             raise ClaimLost(f"the lock on {self.key!r} belongs to process {lease.pid}; a forked child doesn't hold it")
@@ -95,7 +102,15 @@ class Claim(Handle):
             raise ClaimLost(f"lost the lock on {self.key!r}: {lease.why_lost}")
 
     def release(self) -> None:
-        """Releases the lock. If no node responds, the lock becomes free when its TTL runs out."""
+        """
+        Releases the lock. If no node responds, the lock becomes free when its TTL runs out.
+
+            held = repram.claim("report")
+            try:
+                print("working on", held.key)  # working on report
+            finally:
+                held.release()
+        """
         self._lease.over.set()
         self._lease.join()
 
@@ -133,11 +148,24 @@ class AsyncClaim:
         return self._claim.expires_in
 
     def check(self) -> None:
-        """Raises `ClaimLost` if the lock was lost."""
+        """
+        Raises `ClaimLost` if the lock was lost.
+
+            async with repram.claim("report") as held:
+                for page in range(3):
+                    held.check()
+                    await repram.put(f"pages/{page}", "done")
+        """
         self._claim.check()
 
     async def wait_lost(self) -> bool:
-        """Waits until the lock ends. Returns `True` if it was lost, and `False` if it was released."""
+        """
+        Waits until the lock ends. Returns `True` if it was lost, and `False` if it was released.
+
+            async with repram.claim("report") as held:
+                lost = asyncio.create_task(held.wait_lost())
+            print(await lost)  # False
+        """
         return await self._claim._lease.wait_lost()
 
 

@@ -50,6 +50,12 @@ class Repram:
         self.close()
 
     def close(self) -> None:
+        """
+        Releases the client's locks and tasks, stops `keep` and ends its calls. Closing is optional.
+
+            repram.put("greeting", "hello")
+            repram.close()
+        """
         self._calls.close()
 
     def put(
@@ -70,6 +76,9 @@ class Repram:
 
         Like `replace`, `update` and `delete`, it refuses to change a lock unless you pass `force=True`.
         With `cache=True`, raises `Full` above 80% of the storage cap, which leaves room for other data.
+
+            repram.put("greeting", "hello", ttl="10m")
+            repram.put("users/ada", {"role": "admin"}, ttl="1h")
         """
         return run_blocking(
             self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force)
@@ -90,6 +99,8 @@ class Repram:
         """
         Like `put` for each key, in few requests. It isn't atomic: unless every key succeeds, it raises
         `KeysNotChanged`, which says what became of each key.
+
+            repram.put_many({"users/ada": "online", "users/bob": "away"}, ttl="10m")
         """
         calls = self._calls.using(exact_ttl=exact_ttl, quorum=quorum).within(timeout)
         return run_blocking(ManyPuts(calls, values, lifetime(ttl), cache).run())
@@ -111,6 +122,9 @@ class Repram:
 
         A loss of most voters blocks the key for up to 15 s after this write. With `hold=True`, the block lasts until
         the value expires, for at most a day. With `hold=False`, the call causes no block and waits for none.
+
+            if repram.create("welcomed/ada", "yes", ttl="24h"):
+                print("send the mail")  # send the mail
         """
         return run_blocking(
             self._calls.using(exact_ttl=exact_ttl, hold=hold)
@@ -133,6 +147,10 @@ class Repram:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
         existing value. With `ttl="keep"`, the new value expires when the old one would have.
+
+            written = repram.put("orders/7", "paid")
+            if repram.replace("orders/7", "shipped", etag=written, ttl="keep"):
+                print("nobody wrote in between")  # nobody wrote in between
         """
         return run_blocking(
             self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force)
@@ -163,6 +181,9 @@ class Repram:
 
         A call takes effect at most once. It raises `Busy` if it wrote nothing within the client's timeout, and
         `OutcomeUnknown` like `replace`.
+
+            repram.update("cart", lambda entry: [*entry.json(), "tea"] if entry else ["tea"])
+            print(repram.get_json("cart"))  # ['tea']
         """
         calls = self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).within(timeout)
         update = Update(key, fn, ttl, initial_ttl, calls.timeout)
@@ -186,6 +207,9 @@ class Repram:
         """
         Adds to a whole number, unless that would pass `limit`. A missing key counts as 0 and gets `initial_ttl`, which
         defaults to one hour. A call counts at most once, and raises `OutcomeUnknown` if it may have counted.
+
+            count = repram.increment("logins/ada", limit=5, initial_ttl="1m")
+            print(count.counted, count.value)  # True 1
         """
         return run_blocking(
             increment(self._calls.using(exact_ttl=exact_ttl).within(timeout), key, by, limit, initial_ttl)
@@ -202,13 +226,24 @@ class Repram:
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> Queue:
-        """Returns a queue, without sending anything. The options are defaults for its calls."""
+        """
+        Returns a queue, without sending anything. The options are defaults for its calls.
+
+            queue = repram.queue("thumbnails", max_attempts=3)
+            queue.add("cat.png")
+        """
         return Queue(
             QueueCalls(self._calls.using(exact_ttl=exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
         )
 
     def queues(self, prefix: str = "", *, timeout: Optional[Duration] = None) -> List[QueueInfo]:
-        """Returns the queues that have tasks."""
+        """
+        Returns the queues that have tasks.
+
+            repram.queue("thumbnails").add("cat.png")
+            for info in repram.queues():
+                print(info.name, info.waiting)  # thumbnails 1
+        """
         return run_blocking(list_queues(self._calls.within(timeout), prefix))
 
     def delete(
@@ -223,52 +258,100 @@ class Repram:
         """
         Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
         several clients delete the same value, only one gets `True`.
+
+            repram.put("greeting", "hello")
+            print(repram.delete("greeting"))  # True
         """
         return run_blocking(self._calls.using(hold=hold, force=force).within(timeout).delete(key, tag_of(etag)))
 
     def delete_many(
         self, keys: Iterable[str], *, hold: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Dict[str, bool]:
-        """Like `delete` for each key, in few requests. Returns whether each key was deleted. Raises like `put_many`."""
+        """
+        Like `delete` for each key, in few requests. Returns whether each key was deleted. Raises like `put_many`.
+
+            repram.put("users/ada", "online")
+            print(repram.delete_many(["users/ada", "users/bob"]))  # {'users/ada': True, 'users/bob': False}
+        """
         return run_blocking(ManyDeletes(self._calls.using(hold=hold).within(timeout), keys).run())
 
     def get(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> Optional[str]:
         """
         Returns the value as a string, or `None` if the key doesn't exist. Like the other reads, it sees every change
         that was confirmed before the call. With `quorum=False`, it returns one node's copy, which may be old.
+
+            repram.put("greeting", "hello")
+            print(repram.get("greeting"))  # hello
         """
         entry = run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
         return None if entry is None else entry.text()
 
     def get_json(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> Any:
+        """
+        Like `get`, but parses the value as JSON.
+
+            repram.put("users/ada", {"role": "admin"})
+            print(repram.get_json("users/ada"))  # {'role': 'admin'}
+        """
         entry = run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
         return None if entry is None else entry.json()
 
     def get_bytes(
         self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Optional[bytes]:
+        """
+        Like `get`, but returns the value as bytes.
+
+            repram.put("logo", b"GIF89a")
+            print(repram.get_bytes("logo"))  # b'GIF89a'
+        """
         entry = run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
         return None if entry is None else entry.value
 
     def get_entry(
         self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Optional[Entry]:
-        """Returns the value with its TTL and version."""
+        """
+        Returns the value with its TTL and version.
+
+            repram.put("greeting", "hello", ttl="10m")
+            if entry := repram.get_entry("greeting"):
+                print(entry.text(), entry.ttl)  # hello 600
+        """
         return run_blocking(self._calls.using(quorum=quorum).within(timeout).read(key))
 
     def get_many(
         self, keys: Iterable[str], *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Dict[str, Entry]:
-        """Reads many keys in few requests. The result follows the order of `keys`, and leaves out missing keys."""
+        """
+        Reads many keys in few requests. The result follows the order of `keys`, and leaves out missing keys.
+
+            repram.put("users/ada", "online")
+            entries = repram.get_many(["users/ada", "users/bob"])
+            for key, entry in entries.items():
+                print(key, entry.text())  # users/ada online
+        """
         return run_blocking(read_many(self._calls.using(quorum=quorum).within(timeout), keys))
 
     def get_info(
         self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None
     ) -> Optional[KeyInfo]:
-        """Returns the size, TTL and version without transferring the value."""
+        """
+        Returns the size, TTL and version without transferring the value.
+
+            repram.put("greeting", "hello", ttl="10m")
+            if info := repram.get_info("greeting"):
+                print(info.size, info.ttl)  # 5 600
+        """
         return run_blocking(self._calls.using(quorum=quorum).within(timeout).info(key))
 
     def exists(self, key: str, *, quorum: Optional[bool] = None, timeout: Optional[Duration] = None) -> bool:
+        """
+        Returns whether the key has a value.
+
+            repram.put("greeting", "hello")
+            print(repram.exists("greeting"))  # True
+        """
         return self.get_info(key, quorum=quorum, timeout=timeout) is not None
 
     @overload
@@ -290,6 +373,10 @@ class Repram:
         """
         Returns as soon as the key has a value. With `after`, waits for a different version. Returns `None` if `timeout`
         passes first. With a `timeout` of 0, it reads once, like `get_entry`.
+
+            repram.put("result", "42")
+            if entry := repram.wait("result", timeout="30s"):
+                print(entry.text())  # 42
         """
         return run_blocking(wait(self._calls.using(quorum=quorum), key, timeout, after))
 
@@ -305,6 +392,9 @@ class Repram:
         """
         Writes a value and renews it in a thread until you call `stop`. If `value` is a function, it is called for each
         write. `ttl` defaults to five minutes. Failed and unconfirmed renewals are logged and retried.
+
+            with repram.keep("workers/a", "ready", ttl="30s"):
+                print(repram.get("workers/a"))  # ready
         """
         keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
@@ -321,7 +411,13 @@ class Repram:
         quorum: Optional[bool] = None,
         timeout: Optional[Duration] = None,
     ) -> Iterator[str]:
-        """Lists the keys that start with `prefix`, in byte order. With `after`, starts after that key."""
+        """
+        Lists the keys that start with `prefix`, in byte order. With `after`, starts after that key.
+
+            repram.put("users/ada", "online")
+            for key in repram.keys("users/"):
+                print(key)  # users/ada
+        """
         return iterate_blocking(
             key_names(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after)
         )
@@ -365,7 +461,13 @@ class Repram:
         values: bool = False,
         timeout: Optional[Duration] = None,
     ) -> Iterator[Union[KeyInfo, Entry]]:
-        """Like `keys`, with the metadata of each key. With `values`, it yields entries."""
+        """
+        Like `keys`, with the metadata of each key. With `values`, it yields entries.
+
+            repram.put("users/ada", "online")
+            for entry in repram.list("users/", values=True):
+                print(entry.key, entry.text())  # users/ada online
+        """
         calls = self._calls.using(quorum=quorum).within(timeout, per_request=True)
         if values:
             return iterate_blocking(key_entries(calls, prefix, after))
@@ -379,6 +481,11 @@ class Repram:
         `existing`, reports the existing values first. Continues on another node if one fails, and stops after
         `timeout`. With `existing` and a `timeout` of 0, it reports the existing values and stops. With `values`, each
         write has an `entry`, and a write is skipped if its key is gone before the value can be read.
+
+            repram.put("users/ada", "online")
+            for change in repram.watch("users/", existing=True):
+                print(change.kind, change.key)  # written users/ada
+                break
         """
         return iterate_blocking(watch(self._calls, prefix, existing, values, timeout))
 
@@ -417,6 +524,9 @@ class Repram:
         `try_claim`.
 
         `ttl` (15 s, at most a day) is how long the lock stays held if its holder dies. `locks` shows `value`.
+
+            with repram.claim("report") as held:
+                print("working on", held.key)  # working on report
         """
         return self._claim(key, ttl, wait, value, exact_ttl)
 
@@ -428,7 +538,13 @@ class Repram:
         quorum: Optional[bool] = None,
         timeout: Optional[Duration] = None,
     ) -> Iterator[LockInfo]:
-        """Lists the locks whose keys start with `prefix`, sorted by key."""
+        """
+        Lists the locks whose keys start with `prefix`, sorted by key.
+
+            with repram.claim("reports/daily", value="page 1"):
+                for lock in repram.locks("reports/"):
+                    print(lock.key, lock.value)  # reports/daily page 1
+        """
         return iterate_blocking(
             list_locks(self._calls.using(quorum=quorum).within(timeout, per_request=True), prefix, after)
         )
@@ -456,9 +572,9 @@ class Repram:
         """
         Like `claim`, for a `with` block that also runs if the lock stays taken. By default it doesn't wait.
 
-            with repram.try_claim("report") as held:
+            with repram.try_claim("report", wait="5s") as held:
                 if held:
-                    write_report()
+                    print("working on", held.key)  # working on report
         """
         claim = self._claim(key, ttl, wait, value, exact_ttl)
         if claim is None:
@@ -508,6 +624,9 @@ def connect(
       `REPRAM_DISCOVER`.
 
     Each call can override `exact_ttl` and `quorum`. Reads, writes and listings can also override `timeout`.
+
+        with connect("http://127.0.0.1:8080,http://127.0.0.1:8081") as repram:
+            repram.put("greeting", "hello", ttl="10m")
     """
     urls = nodes or variable("REPRAM_URL") or "http://localhost:8080"
     shown = (variable("REPRAM_CLIENT_TOKEN") if token is None else token).strip()

@@ -188,7 +188,12 @@ class _Presence(Handle):
         return self._keeper.error
 
     def stop(self) -> None:
-        """Stops renewing the value, so that it expires. A renewal that was already sent may still be applied."""
+        """
+        Stops renewing the value, so that it expires. A renewal that was already sent may still be applied.
+
+            presence = repram.keep("workers/a", "ready", ttl="30s")
+            presence.stop()
+        """
         self._keeper.stop()
 
     def __exit__(self, *_: object) -> None:
@@ -199,7 +204,12 @@ class Presence(_Presence):
     """A value that `keep` renews. Leaving a `with` block stops it."""
 
     def end(self) -> bool:
-        """Stops renewing the value and deletes it. Returns `False` if it is gone, or a later write has replaced it."""
+        """
+        Stops renewing the value and deletes it. Returns `False` if it is gone, or a later write has replaced it.
+
+            presence = repram.keep("workers/a", "ready", ttl="30s")
+            print(presence.end())  # True
+        """
         return run_blocking(self._keeper.end())
 
 
@@ -207,5 +217,10 @@ class AsyncPresence(_Presence):
     """A `Presence` for asyncio."""
 
     async def end(self) -> bool:
-        """Stops renewing the value and deletes it. Returns `False` if it is gone, or a later write has replaced it."""
+        """
+        Stops renewing the value and deletes it. Returns `False` if it is gone, or a later write has replaced it.
+
+            presence = await repram.keep("workers/a", "ready", ttl="30s")
+            print(await presence.end())  # True
+        """
         return await self._keeper.end_in_order()

@@ -90,9 +90,23 @@ class TaskContent:
         return self._stored if cipher is None else cipher.decrypt(key, self._stored, self._subject)
 
     def text(self) -> str:
+        """
+        Returns the task as a string. Raises `NotReadable` if it isn't UTF-8.
+
+            queue.add("cat.png")
+            with queue.take(wait=None) as task:
+                print(task.text())  # cat.png
+        """
         return text_of(self._subject, self.value)
 
     def json(self) -> Any:
+        """
+        Parses the task as JSON. Raises `NotReadable` if that fails.
+
+            queue.add({"width": 100})
+            with queue.take(wait=None) as task:
+                print(task.json()["width"])  # 100
+        """
         return json_of(self._subject, self.value)
 
 
@@ -112,10 +126,23 @@ class TaskResult:
         return _decrypted(self._queue, self._item, "result")
 
     def text(self) -> str:
+        """
+        Returns the result as a string.
+
+            added = queue.add("cat.png", result_ttl="1h")
+            queue.take(wait=None).done("cat-small.png")
+            print(queue.wait(added.id).result.text())  # cat-small.png
+        """
         return text_of(self._subject, self.value)
 
     def json(self) -> Any:
-        """Returns `None` if the result is empty."""
+        """
+        Parses the result as JSON. Returns `None` if the result is empty.
+
+            added = queue.add("cat.png", result_ttl="1h")
+            queue.take(wait=None).done({"width": 100})
+            print(queue.wait(added.id).result.json()["width"])  # 100
+        """
         return json_of(self._subject, self.value or b"null")
 
 

@@ -44,6 +44,9 @@ class Queue:
         Adds a task of up to 60 KiB, encoded as for `put`. It can be taken after `delay`, until `ttl` (the delay
         plus one day) has passed, and `max_attempts` (5) times. Nothing is added if the queue still has a task with
         this `id`. The outcome is kept for `result_ttl`. An attempt fails after `time_limit`.
+
+            added = queue.add({"image": "cat.png"}, id="cat", delay="10s")
+            print(added.id, added.added)  # cat True
         """
         task = NewTask(value, id, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
         return run_blocking(Add(self._queue, task).send())
@@ -62,6 +65,9 @@ class Queue:
         """
         Adds any number of tasks. Each is a value as for `add`, or a `NewTask` with its own id and options.
         It isn't atomic: unless every task is queued, it raises `TasksNotAdded`, which has each task's result.
+
+            added = queue.add_many(["cat.png", NewTask("dog.png", delay="1m")])
+            print(len(added))  # 2
         """
         shared = NewTask(None, None, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
         return run_blocking(add_many(self._queue, tasks, shared))
@@ -78,6 +84,11 @@ class Queue:
         """
         Returns the next task, or `None` if none comes within `wait`. With `wait=None`, it waits without a limit.
         `lease` (30 s) is how long the task stays taken if this program dies.
+
+            queue.add("cat.png")
+            if task := queue.take(wait="10s"):
+                with task:
+                    print(task.text())  # cat.png
         """
         taking = TaskLease(self._queue.exactly(exact_ttl), lease)
         try:
@@ -107,45 +118,111 @@ class Queue:
 
         After `stop` is set, or after Ctrl-C, it takes no more tasks and waits for the running ones. It outlasts failed
         nodes, and raises a `ClientError` only if retrying can't help.
+
+            stop = threading.Event()
+
+            def resize(task):
+                print(task.text())  # cat.png
+                stop.set()
+
+            queue.add("cat.png")
+            queue.work(resize, concurrency=4, stop=stop)
         """
         Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_threads()
 
     def get(self, id: str) -> Optional[TaskStatus]:
-        """Returns `None` if there is no such task, or its outcome isn't kept."""
+        """
+        Returns a task's status, or `None` if there is no such task or its outcome isn't kept.
+
+            added = queue.add("cat.png")
+            if status := queue.get(added.id):
+                print(status.state)  # waiting
+        """
         return _status(self._queue, run_blocking(self._queue.get(id)))
 
     def wait(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
-        """Returns the task once it has ended, or `None` after `timeout`. Raises `NoSuchTask` if `get` finds none."""
+        """
+        Returns the task once it has ended, or `None` after `timeout`. Raises `NoSuchTask` if `get` finds none.
+
+            added = queue.add("cat.png", result_ttl="1h")
+            task = queue.take(wait=None)
+            task.done("cat-small.png")
+            status = queue.wait(added.id, timeout="1m")
+            if status and status.result:
+                print(status.result.text())  # cat-small.png
+        """
         return _status(self._queue, run_blocking(self._queue.wait(id, timeout)))
 
     def cancel(self, id: str) -> bool:
-        """Ends a task in any state, and frees its id. Returns `False` if the queue has no such task."""
+        """
+        Ends a task in any state, and frees its id. Returns `False` if the queue has no such task.
+
+            added = queue.add("cat.png")
+            print(queue.cancel(added.id))  # True
+        """
         return run_blocking(self._queue.cancel(id))
 
     def clear(self) -> int:
-        """Cancels all tasks, and returns their number."""
+        """
+        Cancels all tasks, and returns their number.
+
+            queue.add_many(["cat.png", "dog.png"])
+            print(queue.clear())  # 2
+        """
         return run_blocking(self._queue.clear())
 
     def stats(self) -> QueueStats:
+        """
+        Returns the number of tasks in each state.
+
+            queue.add("cat.png")
+            stats = queue.stats()
+            print(stats.waiting, stats.running)  # 1 0
+        """
         return run_blocking(self._queue.stats())
 
     def list_set_aside(self) -> List[SetAsideTask]:
-        """Returns the tasks that have used all their attempts, oldest first."""
+        """
+        Returns the tasks that have used all their attempts, oldest first.
+
+            queue.add("cat.png")
+            task = queue.take(wait=None)
+            task.set_aside("not an image")
+            for failed in queue.list_set_aside():
+                print(failed.text(), failed.error)  # cat.png not an image
+        """
         return [SetAsideTask(self._queue, item) for item in run_blocking(self._queue.set_aside())]
 
     def list_tasks(self, *, state: Optional[ListedState] = None) -> Iterator[ListedTask]:
-        """Yields running, waiting, delayed and then set-aside tasks, each in the order in which they are due."""
+        """
+        Yields running, waiting, delayed and then set-aside tasks, each in the order in which they are due.
+
+            queue.add("cat.png")
+            for task in queue.list_tasks():
+                print(task.state, task.text())  # waiting cat.png
+        """
         return (ListedTask(self._queue, item) for item in iterate_blocking(self._queue.tasks(state)))
 
     def requeue(self, id: str, *, attempt_id: Optional[str] = None) -> bool:
         """
         Puts a running task back, and gives it the attempt back. Returns `False` if that attempt isn't running.
         `attempt_id` comes from `get` or `list_tasks`, and defaults to the attempt that is running now.
+
+            queue.add("cat.png")
+            task = queue.take(wait=None)
+            print(queue.requeue(task.id))  # True
         """
         return run_blocking(self._queue.requeue(id, attempt_id))
 
     def restore(self, id: str, *, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> bool:
-        """Puts a task back with fresh attempts and at least `ttl` (a day). Returns `False` if it wasn't set aside."""
+        """
+        Puts a task back with fresh attempts and at least `ttl` (a day). Returns `False` if it wasn't set aside.
+
+            queue.add("cat.png")
+            task = queue.take(wait=None)
+            task.set_aside("not an image")
+            print(queue.restore(task.id))  # True
+        """
         return run_blocking(self._queue.exactly(exact_ttl).restore(id, ttl))
 
 
@@ -169,6 +246,12 @@ class AsyncQueue:
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> Added:
+        """
+        Adds a task of up to 60 KiB, encoded as for `put`. See `Queue.add`.
+
+            added = await queue.add({"image": "cat.png"}, id="cat", delay="10s")
+            print(added.id, added.added)  # cat True
+        """
         task = NewTask(value, id, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
         return await self._limited(Add(self._queue, task).send)
 
@@ -183,6 +266,12 @@ class AsyncQueue:
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> List[Added]:
+        """
+        Adds any number of tasks. See `Queue.add_many`.
+
+            added = await queue.add_many(["cat.png", NewTask("dog.png", delay="1m")])
+            print(len(added))  # 2
+        """
         shared = NewTask(None, None, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
         return await self._limited(add_many, self._queue, tasks, shared)
 
@@ -197,7 +286,15 @@ class AsyncQueue:
     async def take(
         self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
     ) -> Optional[AsyncTask]:
-        """If the call is cancelled, any task that it got returns without using an attempt."""
+        """
+        Returns the next task, or `None` if none comes within `wait`. See `Queue.take`. If the call is cancelled, any
+        task that it got returns without using an attempt.
+
+            await queue.add("cat.png")
+            if task := await queue.take(wait="10s"):
+                async with task:
+                    print(task.text())  # cat.png
+        """
         taking = TaskLease(self._queue.exactly(exact_ttl), lease)
         limits = self._queue.calls.open
         return await taking.take(AsyncTask, wait, limits)
@@ -214,35 +311,112 @@ class AsyncQueue:
         exact_ttl: Optional[bool] = None,
     ) -> None:
         """
-        `fn` and `on_error` run in the event loop, and may be coroutine functions. Setting `stop` lets the running tasks
-        finish. Cancelling the call cancels them, and gives them back without using an attempt.
+        Calls `fn` with each task, like `Queue.work`. `fn` and `on_error` run in the event loop, and may be coroutine
+        functions. Setting `stop` lets the running tasks finish. Cancelling the call cancels them, and gives them back
+        without using an attempt.
+
+            stop = asyncio.Event()
+
+            async def resize(task):
+                print(task.text())  # cat.png
+                stop.set()
+
+            await queue.add("cat.png")
+            await queue.work(resize, concurrency=4, stop=stop)
         """
         await Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_tasks()
 
     async def get(self, id: str) -> Optional[TaskStatus]:
+        """
+        Returns a task's status, or `None` if there is no such task or its outcome isn't kept.
+
+            added = await queue.add("cat.png")
+            if status := await queue.get(added.id):
+                print(status.state)  # waiting
+        """
         return _status(self._queue, await self._limited(self._queue.get, id))
 
     async def wait(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
+        """
+        Returns the task once it has ended, or `None` after `timeout`. See `Queue.wait`.
+
+            added = await queue.add("cat.png", result_ttl="1h")
+            task = await queue.take(wait=None)
+            await task.done("cat-small.png")
+            status = await queue.wait(added.id, timeout="1m")
+            if status and status.result:
+                print(status.result.text())  # cat-small.png
+        """
         return _status(self._queue, await self._queue.wait(id, timeout))
 
     async def cancel(self, id: str) -> bool:
+        """
+        Ends a task in any state, and frees its id. See `Queue.cancel`.
+
+            added = await queue.add("cat.png")
+            print(await queue.cancel(added.id))  # True
+        """
         return await self._limited(self._queue.cancel, id)
 
     async def clear(self) -> int:
+        """
+        Cancels all tasks, and returns their number.
+
+            await queue.add_many(["cat.png", "dog.png"])
+            print(await queue.clear())  # 2
+        """
         return await self._limited(self._queue.clear)
 
     async def stats(self) -> QueueStats:
+        """
+        Returns the number of tasks in each state.
+
+            await queue.add("cat.png")
+            stats = await queue.stats()
+            print(stats.waiting, stats.running)  # 1 0
+        """
         return await self._limited(self._queue.stats)
 
     async def list_set_aside(self) -> List[SetAsideTask]:
+        """
+        Returns the tasks that have used all their attempts, oldest first.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            await task.set_aside("not an image")
+            for failed in await queue.list_set_aside():
+                print(failed.text(), failed.error)  # cat.png not an image
+        """
         return [SetAsideTask(self._queue, item) for item in await self._limited(self._queue.set_aside)]
 
     async def list_tasks(self, *, state: Optional[ListedState] = None) -> AsyncIterator[ListedTask]:
+        """
+        Yields running, waiting, delayed and then set-aside tasks, each in the order in which they are due.
+
+            await queue.add("cat.png")
+            async for task in queue.list_tasks():
+                print(task.state, task.text())  # waiting cat.png
+        """
         async for item in self._queue.tasks(state):
             yield ListedTask(self._queue, item)
 
     async def requeue(self, id: str, *, attempt_id: Optional[str] = None) -> bool:
+        """
+        Puts a running task back, and gives it the attempt back. See `Queue.requeue`.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            print(await queue.requeue(task.id))  # True
+        """
         return await self._limited(self._queue.requeue, id, attempt_id)
 
     async def restore(self, id: str, *, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> bool:
+        """
+        Puts a task back with fresh attempts and at least `ttl` (a day). See `Queue.restore`.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            await task.set_aside("not an image")
+            print(await queue.restore(task.id))  # True
+        """
         return await self._limited(self._queue.exactly(exact_ttl).restore, id, ttl)

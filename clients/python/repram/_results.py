@@ -113,9 +113,23 @@ class Entry:
         return datetime.fromisoformat(self._created.replace("Z", "+00:00"))
 
     def text(self) -> str:
+        """
+        Returns the value as a string. Raises `NotReadable` if it isn't UTF-8.
+
+            repram.put("greeting", "hello")
+            if entry := repram.get_entry("greeting"):
+                print(entry.text())  # hello
+        """
         return text_of(f"the value of {self.key!r}", self.value)
 
     def json(self) -> Any:
+        """
+        Parses the value as JSON. Raises `NotReadable` if that fails.
+
+            repram.put("users/ada", {"role": "admin"})
+            if entry := repram.get_entry("users/ada"):
+                print(entry.json()["role"])  # admin
+        """
         return json_of(f"the value of {self.key!r}", self.value)
 
 

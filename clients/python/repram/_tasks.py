@@ -56,7 +56,14 @@ class TakenTask(TaskContent):
         return self._lease.held
 
     def check(self) -> None:
-        """Raises `ClaimLost` if the lease was lost."""
+        """
+        Raises `ClaimLost` if the lease was lost.
+
+            queue.add("cat.png")
+            with queue.take(wait=None) as task:
+                task.check()
+                print("still our task")  # still our task
+        """
         if self._lease.lost.is_set():
             raise self._lease.loss()
 
@@ -115,19 +122,41 @@ class Task(TakenTask):
         Finishes the task. Returns `False`, and changes nothing, if the lease was lost. `result` is encoded as for
         `put`. If it is wanted but too large, or can't be encoded, the call sets the task aside and raises. If the
         nodes have no room for it, the call waits.
+
+            queue.add("cat.png")
+            task = queue.take(wait=None)
+            print(task.done("cat-small.png"))  # True
         """
         return self._end(self._done(result))
 
     def retry(self, *, delay: Duration = 0, error: Failure = None) -> bool:
-        """Gives the task back, or sets it aside after its last attempt. Returns `False` if it was lost or expired."""
+        """
+        Gives the task back, or sets it aside after its last attempt. Returns `False` if it was lost or expired.
+
+            queue.add("cat.png")
+            task = queue.take(wait=None)
+            print(task.retry(delay="30s", error="the image server is down"))  # True
+        """
         return self._end(self._fail("retry", error, seconds_of("delay", delay, 0)))
 
     def postpone(self, *, delay: Duration = 0) -> bool:
-        """Like `retry`, but uses no attempt."""
+        """
+        Like `retry`, but uses no attempt.
+
+            queue.add("cat.png")
+            task = queue.take(wait=None)
+            print(task.postpone(delay="5m"))  # True
+        """
         return self._end(self._lease.end("postpone", b"", seconds_of("delay", delay, 0)))
 
     def set_aside(self, error: Failure = None) -> bool:
-        """Like `retry`, but sets the task aside at once."""
+        """
+        Like `retry`, but sets the task aside at once.
+
+            queue.add("cat.png")
+            task = queue.take(wait=None)
+            print(task.set_aside("not an image"))  # True
+        """
         return self._end(self._fail("set_aside", error))
 
     def _end(self, ending: Awaitable[bool]) -> bool:
@@ -150,19 +179,55 @@ class AsyncTask(TakenTask):
     """A `Task` for asyncio and `async with`. A thread renews its lease, so it survives a blocked event loop."""
 
     async def wait_lost(self) -> bool:
-        """Waits until the lease ends. Returns `True` if it was lost, and `False` after `done` or `retry`."""
+        """
+        Waits until the lease ends. Returns `True` if it was lost, and `False` after `done` or `retry`.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            lost = asyncio.create_task(task.wait_lost())
+            await task.done()
+            print(await lost)  # False
+        """
         return await self._lease.wait_lost()
 
     async def done(self, result: object = None) -> bool:
+        """
+        Finishes the task. See `Task.done`.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            print(await task.done("cat-small.png"))  # True
+        """
         return await self._done(result)
 
     async def retry(self, *, delay: Duration = 0, error: Failure = None) -> bool:
+        """
+        Gives the task back, or sets it aside after its last attempt. See `Task.retry`.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            print(await task.retry(delay="30s", error="the image server is down"))  # True
+        """
         return await self._fail("retry", error, seconds_of("delay", delay, 0))
 
     async def postpone(self, *, delay: Duration = 0) -> bool:
+        """
+        Like `retry`, but uses no attempt.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            print(await task.postpone(delay="5m"))  # True
+        """
         return await self._lease.end("postpone", b"", seconds_of("delay", delay, 0))
 
     async def set_aside(self, error: Failure = None) -> bool:
+        """
+        Like `retry`, but sets the task aside at once.
+
+            await queue.add("cat.png")
+            task = await queue.take(wait=None)
+            print(await task.set_aside("not an image"))  # True
+        """
         return await self._fail("set_aside", error)
 
     async def __aenter__(self) -> AsyncTask:
