@@ -7,8 +7,9 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from unittest import mock
 
-from repram import ERROR_CODES, ClaimLost, ClientError, TasksNotAdded, connect, connect_async
+from repram import ERROR_CODES, ClaimLost, ClientError, OutcomeUnknown, TasksNotAdded, connect, connect_async
 from support import patience, served, stand_in
 
 # One code for each way in which the client goes on after a refusal.
@@ -119,6 +120,17 @@ class Refusals(unittest.TestCase):
             with self.subTest(name), patience():
                 error = error_of(name, refusal("forbidden"), "forbidden")
                 self.assertEqual((error.__cause__ if isinstance(error, TasksNotAdded) else error).code, "forbidden")
+
+    def test_a_claim_whose_wait_ends_just_after_an_error_does_not_report_a_taken_lock(self):
+        verdicts = iter([True])
+
+        def survives_and_ends(waiting, _):
+            waiting.end = 0
+            return next(verdicts, False)
+
+        with patience(), mock.patch("repram._waiting.Wait.can_survive", survives_and_ends):
+            error = error_of("waiting claim", UNKNOWN, "forbidden")
+        self.assertIsInstance(error, OutcomeUnknown)
 
     def test_a_refusal_of_the_second_page_does_not_hide_that_clear_has_cancelled_tasks(self):
         with patience():

@@ -227,7 +227,8 @@ class _Waiter:
             # At the deadline, only a node knows that the lock is still taken.
             if claim is None and (not self._waiting.is_accepted or now() >= self._waiting.end):
                 claim = await self.try_first(in_line=True)
-                if now() >= self._waiting.end:
+                # After an error, `None` doesn't mean that the lock is taken, so `wait` asks once more.
+                if now() >= self._waiting.end and not self._is_in_doubt:
                     return claim
             return claim or await self.wait()
         finally:
