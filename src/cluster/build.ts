@@ -1,5 +1,5 @@
 import type { HostPort } from '../basics/address.js';
-import type { FormationStart } from '../gossip/formation/formation.js';
+import type { FormationStart } from '../gossip/formation/formation-start.js';
 import type { Self } from '../gossip/peers/self.js';
 import { type JoinTokens, shareTokenUses } from '../gossip/topology/join-tokens.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';

@@ -1,6 +1,6 @@
 import { formatHostPort } from '../basics/address.js';
 import { shellWord } from '../basics/notice.js';
-import { RETURN_MS } from '../gossip/formation/formation.js';
+import { RETURN_MS } from '../gossip/formation/places.js';
 import type { Operation } from '../wire/message.js';
 import { votersFor } from '../wire/voter-list.js';
 import { assess, byEnclave, relevantNodes } from './assessment.js';

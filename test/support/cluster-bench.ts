@@ -1,7 +1,7 @@
 import type { HostPort } from '../../src/basics/address.js';
 import { Cluster } from '../../src/cluster/cluster.js';
 import type { ClusterOptions } from '../../src/cluster/options.js';
-import type { FormationStart } from '../../src/gossip/formation/formation.js';
+import type { FormationStart } from '../../src/gossip/formation/formation-start.js';
 import { PROFILES } from '../../src/gossip/membership/timing.js';
 import type { Member, MemberEventKind } from '../../src/gossip/peers/member.js';
 import type { Budgets } from '../../src/ports/budgets.js';

@@ -1,16 +1,42 @@
-import { distinctHostPorts, type HostPort, parseHostPort, type Seed, seedIsAt } from '../../basics/address.js';
+// Decides which cluster this node belongs to. `Formation` raises the events of the state machine in
+// `state/formation-states.ts`, and runs its actions.
+//
+// | state                 | event             | raised by          | next state  | action   |
+// | --------------------- | ----------------- | ------------------ | ----------- | -------- |
+// | seeking               | recalled          | #recall, dialable  | returning   |          |
+// | seeking, returning    | arrived           | #reviewStart       | member      | settle   |
+// | seeking, returning    | started           | #startOwn          | provisional | settle   |
+// | seeking, returning    | undialable        | undialable         | unattached  | attach   |
+// | provisional           | confirmed         | #reviewMembers     | member      |          |
+// | provisional           | switched          | #identityChanged   | member      | catch-up |
+// | member                | majority-lost     | #reviewMembers     | minority    |          |
+// | minority              | majority-regained | #reviewMembers     | member      |          |
+// | minority              | switched          | #identityChanged   | minority    | catch-up |
+// | in a cluster          | found-enclave     | #metInEnclave      | the same    | catch-up |
+// | in a cluster          | undialable        | undialable         | transient   | attach   |
+// | unattached            | attached          | attached           | transient   | settle   |
+// | unattached, transient | dialable          | dialable           | seeking     | rejoin   |
+//
+// A node is in a cluster if it is `provisional`, `member` or `minority`. Those states and `transient` are settled. The
+// other events only record a fact.
+//
+// Two rules make the decisions, from the facts that `Evidence` gathers. `start-rule.ts` says whether a starting node has
+// found its cluster or may start a new one, and `merge-rule.ts` says whether to join a different cluster. Until the node
+// has settled, `RequestHold` makes requests wait. `Places` says where to look for the cluster.
+
+import type { HostPort, Seed } from '../../basics/address.js';
 import { resolvable } from '../../basics/promises.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { EventQueue } from '../../ports/event-queue.js';
-import type { OwnAddresses } from '../../ports/own-addresses.js';
-import type { Counter } from '../../ports/ports.js';
-import { Ticker, within } from '../../ports/timers.js';
+import type { Counter, Log } from '../../ports/ports.js';
+import { Ticker } from '../../ports/timers.js';
 import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo } from '../../wire/message.js';
 import { isAvailable, isGone, isQuiet, type Member, type MemberEvent } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { quorumSize } from '../peers/quorum.js';
 import { addressOf } from '../peers/transitions.js';
 import {
+  type Belonging,
   FIRST_BELONGING,
   type FormationAction,
   type FormationEvent,
@@ -22,162 +48,117 @@ import {
 } from '../state/formation-states.js';
 import { AddressCheck } from './address-check.js';
 import { type AloneReport, type Attachment, aloneLogger, whyAlone } from './alone.js';
-import { type ClusterFile, ClusterMemory, type ClusterRecord } from './memory.js';
+import { Evidence } from './evidence.js';
+import { type FormationStart, NO_SEEDS } from './formation-start.js';
+import { ClusterMemory } from './memory.js';
 import { joinsCaller, type MergeFacts } from './merge-rule.js';
+import { Places } from './places.js';
 import { Reachability } from './reachability.js';
+import { RequestHold } from './request-hold.js';
 import { Roster, type RosterEntry } from './roster.js';
-import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
+import { SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
-import {
-  areMostSeedsHere,
-  awaitsText,
-  judgeStart,
-  type StartFacts,
-  type StartVerdict,
-  whoLacksSeeds,
-} from './start-rule.js';
+import { awaitsText, judgeStart, type StartVerdict, whoLacksSeeds } from './start-rule.js';
 
-/**
- * How long a node that finds no cluster waits to be contacted. A running cluster retries its missing seeds every
- * second.
- */
-export const LISTEN_MS = 2000;
-/** How long a new node waits for slower seeds before it joins the only cluster that has answered. */
-const ASK_MS = 500;
-/**
- * Maximum time that a starting node holds requests back while it looks for its cluster. This applies to writes, quorum
- * reads and attach requests.
- */
-const MAX_HOLD_MS = 1000;
-/** How long to keep looking for a member that shut down gracefully. */
-export const RETURN_MS: number = 60 * 1000;
 /** How often to check whether the node is alone. */
 export const CHECK_MS = 5000;
-/** Maximum number of former members to contact in addition to the seeds. */
-const MAX_FORMER = 16;
-
-/** The settings that a starting node needs to find its cluster. */
-export interface FormationStart {
-  readonly seeds: ConfiguredSeeds;
-  /** Whether the operator set `--start-alone`. */
-  readonly startsAlone?: boolean | undefined;
-  readonly network?: string;
-  /** Whether the operator set `--node-id`. */
-  readonly hasChosenId?: boolean;
-  /** Set if no earlier cluster can know this node, so it needn't wait to be contacted. */
-  readonly isFirstRun?: boolean;
-  readonly file?: ClusterFile | undefined;
-  /** Whether seeds are asked to dial this node back (`--inbound auto`). */
-  readonly checksReachability?: boolean;
-  /** Whether the operator has set `--address` with `--inbound auto`, and so expects this node to be a member. */
-  readonly hasOwnAddress?: boolean;
-  /** Set if the node chooses its own address. */
-  readonly addresses?: OwnAddresses | undefined;
-  readonly loopbackTrap?: StartFacts['loopbackTrap'];
-}
-
-const NO_SEEDS: ConfiguredSeeds = {
-  current: () => [],
-  bySource: () => [],
-  options: '',
-  areConfigured: false,
-  areComplete: true,
-  unnamed: undefined,
-};
 
 /**
- * Decides which cluster this node belongs to.
+ * What the other parts of the node must do.
  *
- * It collects evidence from the seeds' answers (`SeedBook`), the members (`Roster`), the data directory
- * (`ClusterMemory`) and dial-backs (`Reachability`). Two rules evaluate that evidence: `judgeStart` decides whether a
- * starting node has found its cluster or may start a new one, and `joinsCluster` decides whether to join a different
- * cluster. Their results are the events of the state machine in `formation-states.ts`, whose actions this class runs.
+ * - `attach`, `rejoin`: change the role. See `FormationAction`.
+ * - `announce`: tell the members that this node's description has changed.
+ * - `compare`: exchange values, because two clusters have merged.
+ * - `prove`: confirm the connections again, because this node has left a provisional cluster for another one.
  */
+export type FormationNotice = 'attach' | 'rejoin' | 'announce' | 'compare' | 'prove';
+
 export class Formation {
-  /**
-   * Emits the changes of role, plus `announce` when this node's description changes, `compare` when two clusters have
-   * merged and must exchange their values, and `prove` when this node leaves a provisional cluster for another one.
-   */
-  readonly actions: EventQueue<'attach' | 'rejoin' | 'announce' | 'compare' | 'prove'>;
+  readonly actions: EventQueue<FormationNotice>;
   readonly book: SeedBook;
   readonly reachability: Reachability;
   readonly addressCheck: AddressCheck;
   readonly isFirstRun: boolean;
   /** Reports whether this node has a parent. The attachment tree sets this callback. */
   attachment: () => Attachment | undefined = () => undefined;
-  readonly #ports: ClusterPorts;
+  readonly #log: Log;
   readonly #peers: Peers;
   readonly #start: FormationStart;
   readonly #memory: ClusterMemory;
   readonly #roster: Roster;
   readonly #sightings: Sightings;
-  readonly #quorum: number;
-  readonly #startedMs: number;
-  readonly #ticker: Ticker;
+  readonly #evidence: Evidence;
+  readonly #places: Places;
+  readonly #hold: RequestHold;
+  readonly #aloneTicker: Ticker;
   readonly #merges: Counter;
-  readonly #hadSeeds: boolean;
-  readonly #metEnclave = resolvable();
-  #now = FIRST_BELONGING;
-  /**
-   * Members removed while this node had no majority. They may still be running as a cluster. Bounded by `MAX_FORMER`.
-   */
-  #cutOff: readonly RosterEntry[] = [];
-  /** An address at which to look for the cluster for a while, after this node has moved or has left its parent. */
-  #lead: { readonly address: HostPort; readonly untilMs: number } | undefined;
+  #belonging = FIRST_BELONGING;
   #settled = resolvable();
-  /** Set while requests are held back. */
-  #hold: Promise<void> | undefined;
-  /** When this node was last contacted by a cluster that it may join. */
-  #calledMs = Number.NEGATIVE_INFINITY;
 
-  /** @param start if omitted, the node starts in the `member` state */
-  constructor(ports: ClusterPorts, peers: Peers, options: { readonly replication: number }, start?: FormationStart) {
+  /** @param given if omitted, the node starts in the `member` state */
+  constructor(ports: ClusterPorts, peers: Peers, options: { readonly replication: number }, given?: FormationStart) {
     const { clock, log, metrics } = ports;
     const { self, members, identity } = peers;
-    this.#ports = ports;
-    this.#peers = peers;
-    this.#start = start ?? { seeds: NO_SEEDS };
-    const { seeds, network = '', file, addresses } = this.#start;
-    this.isFirstRun = start?.isFirstRun === true;
-    this.#quorum = quorumSize(options.replication, options.replication);
-    this.#startedMs = clock.monotonicMs();
-    this.#memory = new ClusterMemory(log, self, file, { network, seeds: seeds.options });
-    this.#roster = new Roster(peers);
-    this.#sightings = new Sightings(ports, this.#roster);
-    const logIfAlone = aloneLogger(log);
-    this.#ticker = new Ticker(clock, CHECK_MS, () => logIfAlone(this.alone));
-    this.#merges = metrics.counter('repram_cluster_merges_total', 'Times this node has joined another cluster.');
-    this.actions = new EventQueue(log, 'formation');
-    this.book = new SeedBook(clock, self, members, (id) => this.#cutOff.some((entry) => entry.id === id));
-    this.reachability = new Reachability(ports, peers, {
-      isChecked: start?.checksReachability === true,
+    const start = given ?? { seeds: NO_SEEDS };
+    const { seeds, network = '', file, addresses } = start;
+    const belonging = (): Belonging => this.#belonging;
+    const quorum = quorumSize(options.replication, options.replication);
+    const memory = new ClusterMemory(log, self, file, { network, seeds: seeds.options });
+    const roster = new Roster(peers);
+    const sightings = new Sightings(ports, roster);
+    const book = new SeedBook(clock, self, members, (id) => this.#places.isCutOff(id));
+    const reachability = new Reachability(ports, peers, {
+      isChecked: start.checksReachability === true,
       isElsewhere: (host) => addresses?.isElsewhere(host) === true,
-      hasMetSeed: () => this.isSettled || this.places.some((place) => this.book.stateOf(place) === 'met'),
+      hasMetSeed: () => this.isSettled || this.places.some((place) => book.stateOf(place) === 'met'),
       onUndialable: () => this.undialable(),
     });
-    this.addressCheck = new AddressCheck(ports, peers, this.reachability, addresses);
-    if (start === undefined) this.#step('arrived');
-    if (start === undefined) this.#settled.resolve();
-    else this.#seek();
-    this.#hadSeeds = this.hasSeeds;
+    const logIfAlone = aloneLogger(log);
+
+    this.#log = log;
+    this.#peers = peers;
+    this.#start = start;
+    this.#memory = memory;
+    this.#roster = roster;
+    this.#sightings = sightings;
+    this.#evidence = new Evidence(ports, peers, { belonging, start, quorum, book, memory, reachability, sightings });
+    this.#places = new Places(clock, peers, { belonging, seeds, book, memory, roster, sightings });
+    this.#aloneTicker = new Ticker(clock, CHECK_MS, () => logIfAlone(this.alone));
+    this.#merges = metrics.counter('repram_cluster_merges_total', 'Times this node has joined another cluster.');
+    this.actions = new EventQueue(log, 'formation');
+    this.book = book;
+    this.reachability = reachability;
+    this.addressCheck = new AddressCheck(ports, peers, reachability, addresses);
+    this.isFirstRun = start.isFirstRun === true;
+
+    if (given === undefined) {
+      this.#step('arrived');
+      this.#settled.resolve();
+    } else {
+      this.#seek();
+    }
+    this.#hold = new RequestHold(clock, { formation: this, members, reachability, hadSeeds: this.hasSeeds });
     // All-new seeds take precedence over the saved cluster, because the operator may be moving this machine to another
     // cluster.
-    if (this.#memory.hasKnownSeed || !seeds.areConfigured) this.#recall();
-    this.#holdRequests();
+    if (memory.hasKnownSeed || !seeds.areConfigured) this.#recall();
+    this.#hold.start();
+
     // If two nodes have swapped their addresses, the other one is now at this node's old address.
-    this.addressCheck.moves.subscribe((previous) => this.#follow(previous));
+    this.addressCheck.moves.subscribe((previous) => this.#places.follow(previous));
     members.subscribe((event) => this.#memberChanged(event));
     peers.voterTable.changes.subscribe(() => this.#reviewMembers());
     identity.changes.subscribe((previous) => this.#identityChanged(previous));
   }
 
   start(): void {
-    this.#ticker.start();
+    this.#aloneTicker.start();
   }
 
   stop(): void {
-    this.#ticker.stop();
+    this.#aloneTicker.stop();
   }
+
+  // Questions about the state
 
   get isSettled(): boolean {
     return isSettled(this.#state);
@@ -188,14 +169,20 @@ export class Formation {
     return this.#settled.promise;
   }
 
+  /** Empty while this node has no cluster. */
+  get clusterId(): string {
+    return this.#peers.identity.id;
+  }
+
   /** Whether a running cluster has admitted this node, or the node has started one. It then starts no other. */
   get hasMetCluster(): boolean {
-    return this.#now.hasMetCluster;
+    return this.#belonging.hasMetCluster;
   }
 
   /** Whether a cluster has admitted this node, but no member has answered at its own address yet. */
   get isOnTrial(): boolean {
-    return isStarting(this.#now) ? this.#now.hasMetCluster : this.#now.history.hasJustSwitched;
+    const belonging = this.#belonging;
+    return isStarting(belonging) ? belonging.hasMetCluster : belonging.history.hasJustSwitched;
   }
 
   /**
@@ -203,55 +190,7 @@ export class Formation {
    * node that a seed has reached may need joiners to start its enclave.
    */
   get needsJoiners(): boolean {
-    return this.#isOwnSeed || (!this.isSettled && !this.reachability.isOpen);
-  }
-
-  /** Whether there are seeds or remembered members to contact. */
-  get hasSeeds(): boolean {
-    const hasFormerMembers = !this.isSettled && (this.#memory.former?.members.length ?? 0) > 0;
-    return this.#start.seeds.areConfigured || hasFormerMembers || this.#clues.length > 0;
-  }
-
-  /** The members saved in the data directory. Empty once this node has settled. */
-  get remembered(): readonly RosterEntry[] {
-    return this.isSettled ? [] : (this.#record?.members ?? []);
-  }
-
-  /**
-   * The members that this node has met, or else those saved in the data directory. Empty if this node has only been in a
-   * provisional cluster, because it then belongs where its seeds are.
-   */
-  get acquaintances(): readonly RosterEntry[] {
-    const entries = wasProvisional(this.#now) ? [] : this.#roster.entries;
-    return entries.length > 0 ? entries : this.remembered;
-  }
-
-  /**
-   * Whether the voter list in the data directory still applies. It does if the directory has this node's cluster id,
-   * cluster name and enclave. But an attached node saves its parent's cluster id and gets no new list, so its list must
-   * name one of that cluster's members.
-   */
-  mayResume(voters: readonly { readonly id: string }[]): boolean {
-    const { id: own, enclave, cluster } = this.#peers.self;
-    const record = this.#record;
-    if (record?.enclave !== enclave || record.name !== cluster) return false;
-    return (
-      record.role !== 'attached' || record.members.some(({ id }) => id !== own && voters.some((each) => each.id === id))
-    );
-  }
-
-  /** The addresses at which this node looks for its cluster: the seeds and former members. */
-  get places(): readonly Seed[] {
-    const seeds = this.#start.seeds.current();
-    const { roots } = this.#peers.members;
-    // Send join requests to a lost member only if another cluster answered at its address. The failure detector already
-    // probes the other lost members.
-    const absent = this.#state === 'minority' ? this.#roster.absent : [];
-    const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
-    const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
-    const known = [...former, ...this.#recentlyLeft].map(({ address }) => address);
-    const isWorthAsking = (at: HostPort): boolean => roots.trusts(at) && !seeds.some((seed) => seedIsAt(seed, at));
-    return distinctHostPorts([...seeds, ...[...known, ...this.#clues].filter(isWorthAsking)]);
+    return this.#evidence.isOwnSeed || (!this.isSettled && !this.reachability.isOpen);
   }
 
   /** Explains why this node is still looking for its cluster, and what the operator can do about it. */
@@ -271,14 +210,79 @@ export class Formation {
     return whyAlone({ self, members, seeds: this.#start.seeds, book: this.book, attachment: this.attachment() });
   }
 
+  get otherClusters(): readonly ClusterSighting[] {
+    return this.#sightings.recent;
+  }
+
+  get mergeFacts(): MergeFacts {
+    return this.#evidence.mergeFacts;
+  }
+
+  // Where to look for the cluster. See `Places`.
+
+  get places(): readonly Seed[] {
+    return this.#places.all;
+  }
+
+  get hasSeeds(): boolean {
+    return this.#places.hasSeeds;
+  }
+
+  get remembered(): readonly RosterEntry[] {
+    return this.#places.remembered;
+  }
+
+  /**
+   * The members that this node has met, or else those saved in the data directory. Empty if this node has only been in a
+   * provisional cluster, because it then belongs where its seeds are.
+   */
+  get acquaintances(): readonly RosterEntry[] {
+    const entries = wasProvisional(this.#belonging) ? [] : this.#roster.entries;
+    return entries.length > 0 ? entries : this.remembered;
+  }
+
+  // What a starting node does with requests. See `RequestHold`.
+
+  /** Whether this starting node is still holding back writes, quorum reads and attach requests. */
+  get isHolding(): boolean {
+    return this.#hold.state === 'holding';
+  }
+
+  /** Resolves when `isHolding` turns false. */
+  get released(): Promise<void> {
+    return this.#hold.released;
+  }
+
+  /** Returns a promise if a write or quorum read must wait for this node to find its peers. */
+  arrival(patienceMs: number): Promise<unknown> | undefined {
+    return this.#hold.arrival(patienceMs);
+  }
+
+  /** Whether this node's own copy may count as a quorum. */
+  get mayBeAlone(): boolean {
+    return !this.#hold.mayLackOthers && !this.book.isTurnedAway;
+  }
+
+  /** Whether no cluster may start here yet. Copies on other starting nodes then make no quorum. */
+  get lacksSeeds(): boolean {
+    return isStarting(this.#belonging) && whoLacksSeeds(this.#evidence.startFacts).length > 0;
+  }
+
+  // The data directory. See `ClusterMemory`.
+
   /** Resolves when the data directory is up to date. */
   get saved(): Promise<void> {
     return this.#memory.saved;
   }
 
+  /** Whether the voter list in the data directory still applies. */
+  mayResume(voters: readonly { readonly id: string }[]): boolean {
+    return this.#memory.mayResume(voters);
+  }
+
   /** The manager group that the previous process knew to have been complete. */
   get formerCompleteGroup(): string | undefined {
-    return this.#record?.completeGroup;
+    return this.#memory.record?.completeGroup;
   }
 
   /** Saves that this manager's group has been complete. A process that never calls this erases the fact. */
@@ -287,57 +291,27 @@ export class Formation {
     this.#save();
   }
 
-  get otherClusters(): readonly ClusterSighting[] {
-    return this.#sightings.recent;
+  /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
+  #save(): void {
+    const isInCluster = this.isSettled && this.#state !== 'transient';
+    if (isInCluster && !this.#peers.state.now.isDraining) this.#memory.save(() => this.#roster.entries);
   }
 
-  /** Whether this starting node is still holding back writes, quorum reads and attach requests. */
-  get isHolding(): boolean {
-    return this.#hold !== undefined;
-  }
-
-  /** Resolves when `isHolding` turns false. */
-  get released(): Promise<void> {
-    return this.#hold ?? Promise.resolve();
-  }
-
-  /** Whether this node's own copy may count as a quorum. */
-  get mayBeAlone(): boolean {
-    return !this.#mayLackOthers && !this.book.isTurnedAway;
-  }
-
-  /** Whether no cluster may start here yet. Copies on other starting nodes then make no quorum. */
-  get lacksSeeds(): boolean {
-    return isStarting(this.#now) && whoLacksSeeds(this.#startFacts).length > 0;
-  }
-
-  /**
-   * Returns a promise if a write or quorum read must wait for this node to find its peers. Otherwise its quorum could
-   * leave out nodes that are already running.
-   *
-   * @param patienceMs how long to wait for the first enclave member to answer, if any member is known
-   */
-  arrival(patienceMs: number): Promise<unknown> | undefined {
-    if (this.#hold === undefined && !this.#isMeeting) return undefined;
-    const met = (): Promise<void> => Promise.race([this.#metEnclave.promise, this.settled]);
-    return this.released.then(() => (this.#isMeeting ? within(this.#ports.clock, met(), patienceMs) : undefined));
-  }
+  // Events that other parts report
 
   /** Re-evaluates the state. Called after each round of requests to the seeds. */
   look(): void {
-    if (isStarting(this.#now)) this.#reviewStart();
+    if (isStarting(this.#belonging)) this.#reviewStart();
     this.#reviewMembers();
     if (this.#state === 'member' || this.#state === 'minority') this.#roster.prune();
-    const { tombstones } = this.#peers.members;
-    const mayRun = ({ address }: RosterEntry): boolean => this.book.stateOf(address) !== 'vacant';
-    this.#cutOff = this.#cutOff.filter((entry) => tombstones.get(entry.id) !== undefined && mayRun(entry));
+    this.#places.prune();
     this.#save();
   }
 
   /** Starts a new cluster or enclave at the operator's request. Returns false if this node has settled or can't vote. */
   begin(): boolean {
     const { members } = this.#peers;
-    if (!isStarting(this.#now) || members.isNonVoting) return false;
+    if (!isStarting(this.#belonging) || members.isNonVoting) return false;
     const hasSettledPeer = members.live().some((member) => member.verified && !member.extension?.seeking);
     this.#startOwn(hasSettledPeer ? 'an enclave' : 'a cluster');
     return true;
@@ -354,9 +328,9 @@ export class Formation {
   /** Called when a node that has attached can be a member. It then looks for its cluster, as it did at its start. */
   dialable(parent: HostPort | undefined): void {
     if (this.isSettled) this.#settled = resolvable();
-    this.#follow(parent);
+    this.#places.follow(parent);
     this.#handle('dialable');
-    if (this.#peers.identity.id !== '') this.#handle('recalled');
+    if (this.#hasIdentity) this.#handle('recalled');
   }
 
   /**
@@ -372,20 +346,6 @@ export class Formation {
     this.#memory.save(members, 'attached');
   }
 
-  /** The input for the rules in `merge-rule.ts`. */
-  get mergeFacts(): MergeFacts {
-    const { self, members } = this.#peers;
-    return {
-      ...{ state: this.#state, self, members, seeds: this.#start.seeds, book: this.book },
-      remembered: this.#record?.members,
-      hasAsked: this.#ageMs >= ASK_MS,
-      hasListened: this.#ageMs >= LISTEN_MS,
-      hasChosenId: this.#start.hasChosenId === true,
-      isSeparate: (id) => this.#sightings.isSeparate(id),
-      holdsValues: () => this.#ports.store.inventory.root().some((byte) => byte !== 0),
-    };
-  }
-
   /**
    * Handles a request from a node with another cluster identity.
    *
@@ -398,14 +358,9 @@ export class Formation {
     if (!this.#peers.members.roots.decides({ address: addressOf(caller), enclave: caller.enclave })) return undefined;
     const answer = joinsCaller(this.mergeFacts, links);
     if (answer === 'yes') return this.#peers.identity.open(theirs);
-    if (answer === 'later') this.#calledMs = this.#ports.clock.monotonicMs();
+    if (answer === 'later') this.#evidence.called();
     this.sawOther(theirs, addressOf(caller));
     return undefined;
-  }
-
-  /** Empty while this node has no cluster. */
-  get clusterId(): string {
-    return this.#peers.identity.id;
   }
 
   /** Records that this node met another cluster and did not join it. */
@@ -414,44 +369,7 @@ export class Formation {
     if (id !== '' && ours !== '' && id !== ours) this.#sightings.saw(id, address, ours, this.#state === 'member');
   }
 
-  #handle(event: FormationEvent): void {
-    const from = this.#state;
-    const action = this.#step(event);
-    if (this.#state !== from) this.#ports.log.debug(`formation: ${this.#state}`, { event });
-    if (action === 'settle') this.#settle();
-    if (action === 'rejoin') this.#rejoin();
-    if (action === 'attach' || action === 'rejoin') this.actions.add(action);
-  }
-
-  /** Also updates `NodeState`, which runs the action `catch-up`. */
-  #step(event: FormationEvent): FormationAction | undefined {
-    const { to, action } = nextBelonging(this.#now, event);
-    if (to.name !== this.#state || action !== undefined) this.#peers.state.apply({ kind: 'formation', event });
-    this.#now = to;
-    return action;
-  }
-
-  get #state(): FormationState {
-    return this.#now.name;
-  }
-
-  #follow(address: HostPort | undefined): void {
-    this.#lead = address && { address, untilMs: this.#ports.clock.monotonicMs() + RETURN_MS };
-  }
-
-  /**
-   * Addresses that neither the seeds nor the members may lead to. The voter list can name nodes that this node hasn't met
-   * since it started. The lead counts only while this node is missing its cluster.
-   */
-  get #clues(): readonly HostPort[] {
-    const { voterTable } = this.#peers;
-    const listed = voterTable.list?.voters ?? [];
-    const unmet = listed.filter((voter) => voterTable.nodeOf(voter, listed) === undefined);
-    const isMissing = this.#state === 'minority' || (isStarting(this.#now) && this.#now.hasMetCluster);
-    const lead =
-      isMissing && this.#lead && this.#ports.clock.monotonicMs() < this.#lead.untilMs ? [this.#lead.address] : [];
-    return [...unmet.flatMap(({ address }) => parseHostPort(address) ?? []), ...lead];
-  }
+  // Events that this class raises
 
   /** Adopts the identity saved in the data directory and starts looking for the saved members. */
   #recall(): void {
@@ -463,43 +381,35 @@ export class Formation {
     this.#handle('recalled');
   }
 
-  /** The record in the data directory, if it describes this node's current cluster. */
-  get #record(): ClusterRecord | undefined {
-    const { former } = this.#memory;
-    return former?.identity.id === this.#peers.identity.id ? former : undefined;
-  }
-
-  get #isOwnSeed(): boolean {
-    return this.#start.seeds.current().some((seed) => this.book.stateOf(seed) === 'itself');
-  }
-
-  get #seedsLeadNowhere(): boolean {
-    const states = this.#start.seeds.current().map((seed) => this.book.stateOf(seed));
-    const haveAllAnswered = this.#start.seeds.areComplete && !states.includes(undefined);
-    return !states.includes('other') && (haveAllAnswered || this.#ageMs >= LISTEN_MS);
-  }
-
   /**
    * Decides whether startup can finish. Runs only after a full round of requests, so that every seed has had a chance
    * to reject this node.
    */
   #reviewStart(): void {
     this.#peers.self.isIdTaken = this.book.objectorToId !== undefined;
-    if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
-    const live = this.#deciders;
-    const areAllStarting = live.every(({ verified, extension }) => verified && extension?.seeking);
-    if (live.length > 0 && areAllStarting) this.#handle('came-first');
+    if (!this.#hasIdentity && this.#evidence.seedsLeadNowhere) this.#recall();
+    if (this.#evidence.areAllStarting) this.#handle('came-first');
     const verdict = this.#judgeStart();
     if (verdict?.kind === 'arrived') this.#handle('arrived');
     if (verdict?.kind === 'start') this.#startOwn(verdict.what);
     if (verdict?.kind === 'wait') this.#reportWait(verdict.isForSeeds === true);
   }
 
+  #judgeStart(): StartVerdict | undefined {
+    return isStarting(this.#belonging) ? judgeStart(this.#evidence.startFacts) : undefined;
+  }
+
+  #startOwn(what: string): void {
+    this.#handle('started');
+    const { identity, members } = this.#peers;
+    this.#log.info(`starting ${what}`, { peers: members.live().length, clusterId: identity.id });
+  }
+
   /** Tells the other starting nodes whom this node waits for, so that they start no cluster with it either. */
   #reportWait(awaitsSeeds: boolean): void {
     const { self, state } = this.#peers;
     state.apply({ kind: 'seeds', awaitsSeeds });
-    const awaits = awaitsText(whoLacksSeeds(this.#startFacts));
+    const awaits = awaitsText(whoLacksSeeds(this.#evidence.startFacts));
     if (awaits === self.awaits) return;
     self.awaits = awaits;
     this.actions.add('announce');
@@ -507,95 +417,12 @@ export class Formation {
 
   #reviewMembers(): void {
     this.reachability.review();
-    if (this.#state === 'provisional' && this.#isConfirmed) this.#handle('confirmed');
+    if (this.#state === 'provisional' && this.#evidence.isConfirmed) this.#handle('confirmed');
     this.#handle(this.#roster.hasMajority ? 'majority-regained' : 'majority-lost');
   }
 
-  #judgeStart(): StartVerdict | undefined {
-    return isStarting(this.#now) ? judgeStart(this.#startFacts) : undefined;
-  }
-
-  get #startFacts(): StartFacts {
-    const { self, members, voterTable } = this.#peers;
-    const record = this.#record;
-    return {
-      ...{ self, voterTable, seeds: this.#start.seeds, book: this.book, quorum: this.#quorum },
-      members: { live: () => this.#deciders },
-      remembered: record && { ...record, members: record.members.filter((entry) => members.roots.decides(entry)) },
-      isNonVoting: members.isNonVoting,
-      isRoot: members.roots.includesSelf,
-      hasListened: this.isFirstRun || this.#ageMs >= LISTEN_MS,
-      isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
-      cameFirst: isStarting(this.#now) && this.#now.cameFirst,
-      hasMetCluster: this.#now.hasMetCluster,
-      wasReached: this.reachability.wasReached,
-      loopbackTrap: this.#start.loopbackTrap,
-      startsAlone: this.#start.startsAlone === true,
-    };
-  }
-
-  /** The live members that count when this node looks for its cluster. */
-  get #deciders(): readonly Member[] {
-    const { members } = this.#peers;
-    return members.live().filter((member) => members.roots.decides(member));
-  }
-
-  #startOwn(what: string): void {
-    this.#handle('started');
-    const { identity, members } = this.#peers;
-    this.#ports.log.info(`starting ${what}`, { peers: members.live().length, clusterId: identity.id });
-  }
-
-  #settle(): void {
-    const { self, identity } = this.#peers;
-    self.seeking = undefined;
-    self.returning = undefined;
-    self.awaits = undefined;
-    self.isIdTaken = false;
-    this.reachability.review();
-    this.#settled.resolve();
-    if (this.#state === 'transient') return;
-    if (identity.id === '') identity.take({ id: this.#oldestInstance, epoch: 0 });
-    this.actions.add('announce');
-    this.#save();
-  }
-
-  #seek(): void {
-    const { self } = this.#peers;
-    self.seeking = true;
-    self.awaits = this.#start.seeds.areConfigured && !this.#start.startsAlone ? awaitsText([self.id]) : undefined;
-  }
-
-  #rejoin(): void {
-    this.#seek();
-    this.reachability.recover();
-    this.#holdRequests();
-  }
-
-  /**
-   * The oldest node's random instance name becomes the cluster id, so nodes that start a cluster together usually pick
-   * the same id.
-   */
-  get #oldestInstance(): string {
-    const { self, members } = this.#peers;
-    let oldest: Pick<NodeExtension, 'incarnation' | 'instance'> = self;
-    for (const { extension } of members.live())
-      if (extension && extension.incarnation < oldest.incarnation) oldest = extension;
-    return oldest.instance;
-  }
-
-  /**
-   * Whether other nodes, including most of the seeds, have joined the cluster that this node started. If the cluster
-   * was restored from the data directory, any one member is enough.
-   */
-  get #isConfirmed(): boolean {
-    const { seeds } = this.#start;
-    const hasSeeds = !seeds.areConfigured || this.#record !== undefined || areMostSeedsHere({ seeds, book: this.book });
-    return hasSeeds && this.#peers.members.live().some(({ verified }) => verified);
-  }
-
   #memberChanged({ kind, member }: MemberEvent): void {
-    if (kind === 'removed' && this.#state === 'minority') this.#cutOff = [member, ...this.#cutOff].slice(0, MAX_FORMER);
+    if (kind === 'removed') this.#places.memberRemoved(member);
     this.#roster.update(member.id);
     if (kind === 'verified') this.#handle('verified');
     if (kind === 'evicted' || isGone(member)) this.book.memberGone(member.address);
@@ -606,7 +433,7 @@ export class Formation {
   }
 
   #metInEnclave(member: Member): void {
-    if (member.verified) this.#metEnclave.resolve();
+    if (member.verified) this.#hold.replicaAnswered();
     if (member.extension?.seeking) this.#handle('met-seeker');
     else if (isAvailable(member)) this.#handle('found-enclave');
   }
@@ -618,55 +445,79 @@ export class Formation {
     if (epoch > previousEpoch) this.actions.add('compare');
     this.#save();
     if (previous === id) return;
-    this.#ports.log.info('joined another cluster', { clusterId: id, previous });
+    this.#log.info('joined another cluster', { clusterId: id, previous });
     this.#merges.inc();
     this.#roster.dropAbsent();
     if (this.#state === 'provisional') this.actions.add('prove');
     this.#handle('switched');
-    if (this.#peers.members.live().some(({ verified }) => verified)) this.#handle('verified');
+    if (this.#evidence.hasVerifiedMember) this.#handle('verified');
     if (this.isSettled) this.actions.add('announce');
   }
 
-  /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
-  #save(): void {
-    if (this.#isInCluster && !this.#peers.state.now.isDraining) this.#memory.save(() => this.#roster.entries);
+  // The state machine and its actions
+
+  get #state(): FormationState {
+    return this.#belonging.name;
   }
 
-  #holdRequests(): void {
-    if (this.#hadSeeds) this.#hold = this.#release();
+  get #hasIdentity(): boolean {
+    return this.#peers.identity.id !== '';
   }
 
-  async #release(): Promise<void> {
-    await within(this.#ports.clock, this.settled, MAX_HOLD_MS);
-    await this.reachability.settled();
-    this.#hold = undefined;
+  #handle(event: FormationEvent): void {
+    const from = this.#state;
+    const action = this.#step(event);
+    if (this.#state !== from) this.#log.debug(`formation: ${this.#state}`, { event });
+    if (action === 'settle') this.#settle();
+    if (action === 'attach') this.actions.add('attach');
+    if (action === 'rejoin') this.#rejoin();
   }
 
-  /**
-   * Members that recently shut down. This node keeps contacting them, because they may restart with wrong seeds or
-   * none. A starting node has no cluster to lead them back to.
-   */
-  get #recentlyLeft(): readonly Member[] {
-    if (!this.isSettled) return [];
-    const sinceMs = this.#ports.clock.monotonicMs() - RETURN_MS;
-    return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);
+  /** Also updates `NodeState`, which runs the action `catch-up`. */
+  #step(event: FormationEvent): FormationAction | undefined {
+    const { to, action } = nextBelonging(this.#belonging, event);
+    if (to.name !== this.#state || action !== undefined) this.#peers.state.apply({ kind: 'formation', event });
+    this.#belonging = to;
+    return action;
   }
 
-  get #isInCluster(): boolean {
-    return this.isSettled && this.#state !== 'transient';
+  #settle(): void {
+    const { self, identity } = this.#peers;
+    self.seeking = undefined;
+    self.returning = undefined;
+    self.awaits = undefined;
+    self.isIdTaken = false;
+    this.reachability.review();
+    this.#settled.resolve();
+    if (this.#state === 'transient') return;
+    if (!this.#hasIdentity) identity.take({ id: oldestInstance(this.#peers), epoch: 0 });
+    this.actions.add('announce');
+    this.#save();
   }
 
-  get #mayLackOthers(): boolean {
-    return this.#hadSeeds && !this.isSettled;
+  #rejoin(): void {
+    this.#seek();
+    this.reachability.recover();
+    this.#hold.start();
+    this.actions.add('rejoin');
   }
 
-  /** Whether this node knows of other nodes in its enclave, but none of them has answered yet. */
-  get #isMeeting(): boolean {
-    const { members } = this.#peers;
-    return this.#mayLackOthers && members.otherReplicas === 0 && members.votingPeers().length > 0;
+  /** Marks this node as looking for its cluster, in the description that it sends to its peers. */
+  #seek(): void {
+    const { self } = this.#peers;
+    const { seeds, startsAlone } = this.#start;
+    self.seeking = true;
+    self.awaits = seeds.areConfigured && !startsAlone ? awaitsText([self.id]) : undefined;
   }
+}
 
-  get #ageMs(): number {
-    return this.#ports.clock.monotonicMs() - this.#startedMs;
-  }
+/**
+ * The oldest node's random instance name becomes the cluster id, so nodes that start a cluster together usually pick the
+ * same id.
+ */
+function oldestInstance({ self, members }: Peers): string {
+  let oldest: Pick<NodeExtension, 'incarnation' | 'instance'> = self;
+  for (const { extension } of members.live())
+    if (extension && extension.incarnation < oldest.incarnation) oldest = extension;
+  return oldest.instance;
 }

@@ -77,6 +77,24 @@ export class ClusterMemory {
     return this.#saved;
   }
 
+  /** The former record, if it describes this node's current cluster. */
+  get record(): ClusterRecord | undefined {
+    return this.former?.identity.id === this.#self.identity.id ? this.former : undefined;
+  }
+
+  /**
+   * Whether the voter list in the data directory still applies. It does if the directory has this node's cluster id,
+   * cluster name and enclave. But an attached node saves its parent's cluster id and gets no new list, so its list must
+   * name one of that cluster's members.
+   */
+  mayResume(voters: readonly { readonly id: string }[]): boolean {
+    const { record } = this;
+    const self = this.#self;
+    if (record?.enclave !== self.enclave || record.name !== self.cluster) return false;
+    if (record.role !== 'attached') return true;
+    return record.members.some(({ id }) => id !== self.id && voters.some((voter) => voter.id === id));
+  }
+
   /** Whether the seeds are unchanged, or still name another seed or a member of the saved cluster. */
   get hasKnownSeed(): boolean {
     const { former } = this;

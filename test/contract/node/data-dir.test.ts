@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LISTEN_MS } from '../../../src/gossip/formation/formation.js';
+import { LISTEN_MS } from '../../../src/gossip/formation/evidence.js';
 import { ask, json, metric } from '../support/ask.js';
 import { SkippingClock } from '../support/skipping-clock.js';
 import { silentLog, startTestNode } from '../support/test-node.js';

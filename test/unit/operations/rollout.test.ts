@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { RETURN_MS } from '../../../src/gossip/formation/formation.js';
+import { RETURN_MS } from '../../../src/gossip/formation/places.js';
 import { overdue } from '../../../src/operations/expiries.js';
 import * as rollout from '../../../src/operations/rollout.js';
 

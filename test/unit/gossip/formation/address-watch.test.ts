@@ -1,10 +1,10 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { LOOK_PERIODS } from '../../../../src/gossip/formation/address-watch.js';
 import {
-  LOOK_PERIODS,
   SILENT_PERIODS,
   UNREACHABLE_PERIODS,
   UNREACHED_WARNING,
-} from '../../../../src/gossip/formation/address-watch.js';
+} from '../../../../src/gossip/formation/member-address.js';
 import { answerOf, ClusterBench, infoOf, SELF } from '../../../support/cluster-bench.js';
 import { evict, FakeSeeds } from '../../../support/formation.js';
 

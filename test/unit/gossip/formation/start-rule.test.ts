@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { LISTEN_MS } from '../../../../src/gossip/formation/formation.js';
+import { LISTEN_MS } from '../../../../src/gossip/formation/evidence.js';
 import type { ClusterRecord } from '../../../../src/gossip/formation/memory.js';
 import type { SeedFinding } from '../../../../src/gossip/formation/seed-book.js';
 import { awaitsText } from '../../../../src/gossip/formation/start-rule.js';
