@@ -121,7 +121,7 @@ export class Invitations {
       return tree.role === 'substrate' ? { kind: 'joined', members: members.live().length } : { kind: 'attached' };
     }
     timeout.abort();
-    const refusal = named.map((seed) => formation.book.refusalOf(seed)).find((known) => known !== undefined);
+    const refusal = named.map((seed) => formation.book.whyRejectedBy(seed)).find((known) => known !== undefined);
     const odd = named.map((seed) => formation.book.oddAnswerOf(seed)).find((known) => known !== undefined);
     joiner.token = former;
     formation.book.keepOnly(formation.places);

@@ -67,7 +67,7 @@ describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (se
     site.world.kill(node);
     const moved = site.start('n2', 3, { seeds: [1] });
     await site.run(10);
-    expect(moved.core.cluster.formation.book.refusalOf(at(1))?.detail).toContain('at another address');
+    expect(moved.core.cluster.formation.book.whyRejectedBy(at(1))?.detail).toContain('at another address');
     await site.run(150);
     await expectOneCluster();
   });

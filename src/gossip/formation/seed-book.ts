@@ -120,14 +120,14 @@ export class SeedBook {
     return this.findingOf(seed)?.state;
   }
 
-  refusalOf(seed: Seed): SeedRefusal | undefined {
+  whyRejectedBy(seed: Seed): SeedRefusal | undefined {
     const finding = this.findingOf(seed);
     return finding?.state === 'closed' ? finding.refusal : undefined;
   }
 
   /** A seed or former member that has said that a running node has this node's id. */
   get objectorToId(): Seed | undefined {
-    return [...this.#pages.values()].find(({ seed }) => this.refusalOf(seed)?.cause === 'id-taken')?.seed;
+    return [...this.#pages.values()].find(({ seed }) => this.whyRejectedBy(seed)?.cause === 'id-taken')?.seed;
   }
 
   /** Describes what the seed answered, if that was neither an admission nor a rejection. The text follows its name. */
@@ -157,7 +157,7 @@ export class SeedBook {
   /** Whether every seed has failed to admit this node, and at least one said that only roots admit nodes. */
   isReferredToRoots(seeds: readonly Seed[]): boolean {
     const mayAdmit = (seed: Seed): boolean => [undefined, 'met', 'other'].includes(this.stateOf(seed));
-    return !seeds.some(mayAdmit) && seeds.some((seed) => NOT_A_ROOT.test(this.refusalOf(seed)?.detail ?? ''));
+    return !seeds.some(mayAdmit) && seeds.some((seed) => NOT_A_ROOT.test(this.whyRejectedBy(seed)?.detail ?? ''));
   }
 
   /**

@@ -18,7 +18,7 @@ export interface StartFacts {
   readonly seeds: ConfiguredSeeds;
   readonly book: Pick<
     SeedBook,
-    'objectorToId' | 'findingOf' | 'stateOf' | 'refusalOf' | 'oddAnswerOf' | 'onePerMachine'
+    'objectorToId' | 'findingOf' | 'stateOf' | 'whyRejectedBy' | 'oddAnswerOf' | 'onePerMachine'
   >;
   readonly remembered: ClusterRecord | undefined;
   /** The number of copies that make a quorum in a full enclave. */
@@ -206,7 +206,7 @@ interface Awaited {
  */
 function judgeReturn(facts: StartFacts, remembered: ClusterRecord, what: Started): StartVerdict {
   // A member that is too old is running, and may have the only copy of the values.
-  const tooOld = remembered.members.find(({ address }) => facts.book.refusalOf(address)?.cause === 'too-old');
+  const tooOld = remembered.members.find(({ address }) => facts.book.whyRejectedBy(address)?.cause === 'too-old');
   if (tooOld !== undefined) return refused(facts, tooOld.address);
   const awaited = awaitedVoters(facts, remembered) ?? awaitedMembers(facts, remembered);
   const missing = awaited.filter(({ isBack }) => !isBack);
@@ -244,7 +244,7 @@ function awaitedVoters(
 function awaitedMembers({ self, members, book }: StartFacts, remembered: ClusterRecord): readonly Awaited[] {
   const met = members.live().filter(({ verified }) => verified);
   // A member that answers with a different --cluster name has left for good.
-  const former = remembered.members.filter(({ address }) => book.refusalOf(address)?.cause !== 'cluster');
+  const former = remembered.members.filter(({ address }) => book.whyRejectedBy(address)?.cause !== 'cluster');
   const counted = met.length === 0 ? former : former.filter(({ enclave }) => enclave === self.enclave);
   const others = counted.map(({ id, address }) => ({
     id,
@@ -312,7 +312,7 @@ function rivalsText(book: Book, seeds: readonly Seed[]): string | undefined {
 }
 
 function refused({ book }: StartFacts, seed: Seed): StartVerdict {
-  const refusal = book.refusalOf(seed);
+  const refusal = book.whyRejectedBy(seed);
   return refusal === undefined ? WAIT : { kind: 'wait', reason: refusalText(seed, refusal) };
 }
 

@@ -213,7 +213,7 @@ export class Joiner {
     if (signal?.aborted) return false;
     const finding = findingOf(outcome);
     const fields = { seed: formatSeed(seed), ...('reason' in outcome && { reason: outcome.reason }) };
-    if (finding.state === 'closed' && book.refusalOf(seed)?.cause !== finding.refusal.cause) {
+    if (finding.state === 'closed' && book.whyRejectedBy(seed)?.cause !== finding.refusal.cause) {
       this.#ports.log.warn(`rejected by a seed: ${finding.refusal.detail}`, fields);
     } else if (finding.state === 'vacant' || finding.state === 'silent') {
       this.#ports.log.debug('could not join through a seed', fields);

@@ -38,9 +38,9 @@ describe('a rejection by a seed', () => {
     ['other', { kind: 'other-cluster', cluster: otherCluster('c2'), members: [] }],
   ])('is replaced by the next outcome: %s', async (state, outcome) => {
     await answers({ kind: 'id-taken' });
-    expect([book.refusalOf(A)?.cause, book.isTurnedAway]).toEqual(['id-taken', true]);
+    expect([book.whyRejectedBy(A)?.cause, book.isTurnedAway]).toEqual(['id-taken', true]);
     await answers(outcome);
-    expect([book.stateOf(A), book.refusalOf(A), book.isTurnedAway]).toEqual([state, undefined, false]);
+    expect([book.stateOf(A), book.whyRejectedBy(A), book.isTurnedAway]).toEqual([state, undefined, false]);
   });
 
   it('is cleared when a member runs at that address, and stays cleared when the member dies', async () => {

@@ -129,8 +129,8 @@ describe('Joiner', () => {
   ])('maps the rejection %s to the cause %s', async (reason, cause) => {
     seedsAnswer({ 'a.test': { kind: 'turned-away', reason } });
     await bench.cluster.joiner.join([seed('a')]);
-    expect(bench.cluster.formation.book.refusalOf(seed('a'))).toMatchObject({ cause });
-    expect(bench.cluster.formation.book.refusalOf(seed('b'))).toBeUndefined();
+    expect(bench.cluster.formation.book.whyRejectedBy(seed('a'))).toMatchObject({ cause });
+    expect(bench.cluster.formation.book.whyRejectedBy(seed('b'))).toBeUndefined();
   });
 
   it.each([{ kind: 'turned-away', reason: '"Invalid signature"' }, { kind: 'id-taken' }] as const)(
