@@ -1,6 +1,7 @@
 import type { Topology, TopologyPeer } from '../api/client/answers.js';
 import { reportIn } from '../api/status/own-report.js';
 import { formatHostPort, type HostPort } from '../basics/address.js';
+import { NO_BYTES } from '../basics/entry.js';
 import { NODE_HEADER } from '../contract/http-api.js';
 import { nodeTokensOf } from '../network/envelope/authentication.js';
 import { TOPOLOGY_PATH } from '../network/envelope/paths.js';
@@ -29,7 +30,7 @@ export function createAskNode(
   const tokens = nodeTokensOf(config);
   return async (address, timeoutMs) => {
     const connections = new PeerConnections(address, () => undefined, ATTEMPT_MS.wan, tls);
-    const call = { method: 'GET', path: TOPOLOGY_PATH, body: new Uint8Array(0), timeoutMs, lane: 'join' } as const;
+    const call = { method: 'GET', path: TOPOLOGY_PATH, body: NO_BYTES, timeoutMs, lane: 'join' } as const;
     const result = await askWith(tokens, (headers) =>
       connections.post({ ...call, headers: { ...headersFor?.(address), ...headers } }, MAX_BYTES),
     );

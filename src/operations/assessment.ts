@@ -113,7 +113,7 @@ export interface NodeFacts {
    * A node of 0.10.0 reports its root list only while that list names it. This is that list's expiry, or 0 for a root
    * that doesn't know yet that it is one.
    */
-  readonly legacyListS?: number;
+  readonly release010ListS?: number;
   /** Upstream nodes hold copies, but don't vote or answer quorum reads. */
   readonly isUpstream?: boolean;
   /** Set on a missing manager that its group should replace. */
@@ -164,7 +164,9 @@ export interface EnclaveCount {
   readonly quorum: number;
 }
 
-export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'isRoot' | 'isUpstream' | 'legacyListS'> {
+export function quorumFactsOf(
+  member: Member,
+): Pick<NodeFacts, 'uncounted' | 'isRoot' | 'isUpstream' | 'release010ListS'> {
   const { verified, extension, isNonVoting } = member;
   const asReplica = verified ? extension?.learner && 'learner' : 'unverified';
   const uncounted = isNonVoting ? 'non-voting' : asReplica;
@@ -173,7 +175,7 @@ export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'is
     ...(uncounted && { uncounted }),
     ...(member.isRoot && { isRoot: true }),
     ...(isUpstream(member) && { isUpstream: true }),
-    ...(member.protocol === PREVIOUS_PROTOCOL && listS !== undefined && { legacyListS: listS }),
+    ...(member.protocol === PREVIOUS_PROTOCOL && listS !== undefined && { release010ListS: listS }),
   };
 }
 

@@ -19,15 +19,17 @@ interface KnownList {
 function newestList(believed: readonly NodeFacts[]): KnownList | undefined {
   const running = believed.filter(({ state }) => state === 'alive');
   const reported = running.flatMap(({ answer }) => answer?.root_list ?? []);
-  const legacy = running.filter(({ isRoot }) => isRoot).map(({ legacyListS = 0 }) => ({ expires: legacyListS }));
-  const lists: readonly KnownList[] = [...reported, ...legacy];
+  const release010Lists = running
+    .filter(({ isRoot }) => isRoot)
+    .map(({ release010ListS = 0 }) => ({ expires: release010ListS }));
+  const lists: readonly KnownList[] = [...reported, ...release010Lists];
   return lists.toSorted((a, b) => b.expires - a.expires).find(({ expires }) => expires > 0);
 }
 
-function hasOlderList({ state, answer, legacyListS }: NodeFacts, newest: KnownList): boolean {
+function hasOlderList({ state, answer, release010ListS }: NodeFacts, newest: KnownList): boolean {
   if (state !== 'alive') return false;
   const own = answer?.root_list;
-  if (own === undefined) return legacyListS !== undefined && legacyListS < newest.expires;
+  if (own === undefined) return release010ListS !== undefined && release010ListS < newest.expires;
   return own.expires === newest.expires ? own.hash !== newest.hash : own.expires < newest.expires;
 }
 
@@ -48,16 +50,16 @@ export function olderRootLists(known: readonly NodeFacts[], believed: readonly N
   if (nodes.length === 0) return undefined;
   const isOne = nodes.length === 1;
   const advice = `If that lasts, run "${REFRESH}" on ${isOne ? 'it' : 'them'} to see why`;
-  const legacy = members.filter(({ legacyListS }) => legacyListS !== undefined).map(({ id }) => id);
+  const release010Ids = members.filter(({ release010ListS }) => release010ListS !== undefined).map(({ id }) => id);
   const parts = [
     `${listed(nodes)} still ${isOne ? 'has' : 'have'} an older root list`,
-    ...(legacy.length < nodes.length ? [advice] : []),
-    ...(legacy.length > 0 ? [legacyText(legacy)] : []),
+    ...(release010Ids.length < nodes.length ? [advice] : []),
+    ...(release010Ids.length > 0 ? [release010Text(release010Ids)] : []),
   ];
   return { detail: parts.join('. '), nodes };
 }
 
-function legacyText(ids: readonly string[]): string {
+function release010Text(ids: readonly string[]): string {
   const verbs =
     ids.length === 1 ? 'runs 0.10.0, and gets lists only from its' : 'run 0.10.0, and get lists only from their';
   return `${listed(ids)} ${verbs} own source`;
@@ -81,7 +83,8 @@ export function rootChangeObjection(known: readonly NodeReport[]): string | unde
     const hasOtherRoots = own ? own.expires > 0 && own.hash !== newest.hash : oldRoots.length > 0;
     return hasOtherRoots && hasOlderList(node, newest);
   });
-  if (behind?.legacyListS !== undefined) return `${behind.id} still has an older root list; ${legacyText([behind.id])}`;
+  if (behind?.release010ListS !== undefined)
+    return `${behind.id} still has an older root list; ${release010Text([behind.id])}`;
   if (behind !== undefined) return `${behind.id} still has an older root list; if that lasts, run "${REFRESH}" on it`;
   const [missing] = known.find(({ isSelf }) => isSelf)?.answer?.root_list?.missing ?? [];
   if (missing !== undefined && oldRoots.length > 0)

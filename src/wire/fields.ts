@@ -1,4 +1,5 @@
 import { isPort, normaliseHost } from '../basics/address.js';
+import { NO_BYTES } from '../basics/entry.js';
 import { MAX_KEY_BYTES, MAX_MESSAGE_ID_BYTES, MAX_VALUE_BYTES } from '../basics/limits.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { fitsUtf8, isName } from '../basics/text.js';
@@ -224,7 +225,7 @@ export class FieldReader {
     const value = this.#isAbsent(field, '') ? '' : this.#object[field];
     if (value instanceof Uint8Array && value.byteLength <= MAX_VALUE_BYTES) return value;
     const bytes = typeof value === 'string' ? decodeBase64(value, MAX_VALUE_BYTES) : undefined;
-    return bytes ?? this.#wrong(field, new Uint8Array(0));
+    return bytes ?? this.#wrong(field, NO_BYTES);
   }
 
   /** Returns an empty array if the field is absent. The items are untrusted, so read each one through a validator. */

@@ -1,4 +1,4 @@
-import type { Entry } from '../basics/entry.js';
+import { type Entry, NO_BYTES } from '../basics/entry.js';
 import { MAX_EXPIRY_MS, MAX_TIMESTAMP_MS, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
 import { fitsUtf8, isName } from '../basics/text.js';
 import { MAX_LOGICAL, type Version } from '../basics/version.js';
@@ -74,8 +74,6 @@ export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, kept
     until: keptUntilMs,
   };
 }
-
-export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 export function readEntry(value: unknown, { entryMs }: Shift): Entry | undefined {
   const { key, data = NO_BYTES, ttl, expires, version: row, until } = isJsonObject(value) ? value : ({} as JsonObject);

@@ -146,12 +146,16 @@ function readOperation(fields: FieldReader): Operation {
     kind: fields.id('do', MAX_OPERATION_NAME_BYTES),
     target: fields.id('to'),
     by: fields.id('by'),
-    state: fields.certain('state', (state) => OPERATION_STATES.find((known) => known === state)) ?? 'failed',
+    state: fields.certain('state', readState) ?? 'failed',
     revision: fields.count('rev', Number.MAX_SAFE_INTEGER),
     beganMs: fields.count('at', MAX_TIMESTAMP_MS),
     changedMs: fields.count('changed', MAX_TIMESTAMP_MS),
     steps: fields.certain('steps', listOf(MAX_OPERATION_STEPS, readStep)) ?? [],
   };
+}
+
+function readState(state: unknown): OperationState | undefined {
+  return OPERATION_STATES.find((known) => known === state);
 }
 
 function readStep(step: unknown): OperationStep | undefined {

@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../basics/entry.js';
 import {
   MAX_EXPIRY_MS,
   MAX_INSTANCE_BYTES,
@@ -32,7 +33,6 @@ import { isCount, type JsonObject } from './fields.js';
 import {
   entryFields,
   listOf,
-  NO_BYTES,
   nameUpTo,
   type OpTables,
   readCount,

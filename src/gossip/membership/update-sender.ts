@@ -182,6 +182,10 @@ export class UpdateQueue {
     return this.#queue.length;
   }
 
+  get isEmpty(): boolean {
+    return this.#queue.length === 0;
+  }
+
   /** Queues an update, unless the queue already has the same or newer information. Returns whether it was queued. */
   add(update: MembershipUpdate): boolean {
     const item = new QueuedUpdate(update, ++this.#sequence, this.#clock.monotonicMs());
@@ -202,11 +206,9 @@ export class UpdateQueue {
    * fit stays queued. Every update is eventually sent, provided that `maxBytes` is at least `MAX_UPDATE_BYTES`.
    */
   take(maxItems: number, maxBytes: number): readonly MembershipUpdate[] {
-    if (this.size === 0) return [];
+    if (this.isEmpty) return [];
     const nodes = this.#options.liveCount();
-    for (let [item] = this.#queue; item && item.transmissions >= this.#limitOf(item, nodes); [item] = this.#queue) {
-      this.#remove(item);
-    }
+    this.#dropSpent(nodes);
     const picked = this.#pick(maxItems, maxBytes);
     for (const item of picked) {
       this.#remove(item);
@@ -215,6 +217,15 @@ export class UpdateQueue {
     }
     const nowMs = this.#clock.monotonicMs();
     return picked.map((item) => item.at(nowMs));
+  }
+
+  /** Drops the updates at the front of the queue that have reached their limit. It falls when the cluster shrinks. */
+  #dropSpent(nodes: number): void {
+    let first = this.#queue[0];
+    while (first !== undefined && first.transmissions >= this.#limitOf(first, nodes)) {
+      this.#remove(first);
+      first = this.#queue[0];
+    }
   }
 
   /**
@@ -377,7 +388,7 @@ export class UpdateSender {
       if (updates.length === 0) break;
       void sender.once(member, composer.news(updates), this.#timing.timeoutMs);
     }
-    if (queue.size > 0 && audience.length > 0)
+    if (!queue.isEmpty && audience.length > 0)
       this.#timer = this.#schedule(this.#timing.gossipIntervalMs + restMs(this.#timing, lateMs));
   }
 }

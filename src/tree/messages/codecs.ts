@@ -1,9 +1,9 @@
+import { NO_BYTES } from '../../basics/entry.js';
 import { orElse } from '../../basics/error.js';
 import { cborFields, decodeCbor, encodeCbor, textFields } from '../../wire/cbor.js';
 import { EncodedOnce } from '../../wire/encoded-once.js';
 import { countsAtMost, encodeBase64, isJsonObject, type JsonObject, parseJsonText, textOf } from '../../wire/fields.js';
 import { encodeMessage } from '../../wire/message-codec.js';
-import { NO_BYTES } from '../../wire/replica-fields.js';
 import type { Frame } from '../frame.js';
 import type { LinkCodec, Signer } from '../ports.js';
 import { decodeBatch, encodeBatch } from './batches.js';

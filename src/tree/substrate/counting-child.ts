@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../basics/entry.js';
 import type { WriteEnd } from '../../ports/uplink.js';
 import type { PendingWrite } from '../../replication/writes/pending-write.js';
 import type { WriteSource } from '../../replication/writes/proxy-writer.js';
@@ -38,7 +39,7 @@ export class CountingChild implements WriteSource {
 
   /** The child doesn't name its replication factor, and may wait for more copies than this node does. */
   onLateCopies(put: PutMessage): (id: string) => void {
-    const withoutValue = { ...put, data: new Uint8Array(0) };
+    const withoutValue = { ...put, data: NO_BYTES };
     return (id) => this.#acknowledge(withoutValue, id, undefined);
   }
 

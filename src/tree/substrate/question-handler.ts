@@ -1,4 +1,4 @@
-import type { Entry } from '../../basics/entry.js';
+import { type Entry, NO_BYTES } from '../../basics/entry.js';
 import { compareVersions } from '../../basics/version.js';
 import { counters, countersBy } from '../../ports/ports.js';
 import { Turns } from '../../ports/timers.js';
@@ -40,9 +40,8 @@ interface QuestionAnswer {
 
 type OnRead = (read: KeyRead, outcome: ReadOutcome) => void;
 
-const EMPTY = new Uint8Array();
-const REFUSED: QuestionAnswer = { status: 'refused', body: EMPTY };
-const OVERLOADED: QuestionAnswer = { status: 'overloaded', body: EMPTY };
+const REFUSED: QuestionAnswer = { status: 'refused', body: NO_BYTES };
+const OVERLOADED: QuestionAnswer = { status: 'overloaded', body: NO_BYTES };
 
 /**
  * Handles children's requests: replica queries, quorum reads, conditional writes, counters and queues. Every request
@@ -180,7 +179,7 @@ export class QuestionHandler {
   }
 
   #readAnswer(outcome: ReadOutcome): QuestionAnswer {
-    if (outcome.kind === 'unreached' || outcome.kind === 'overloaded') return { status: outcome.kind, body: EMPTY };
+    if (outcome.kind === 'unreached' || outcome.kind === 'overloaded') return { status: outcome.kind, body: NO_BYTES };
     const reply: ReplicaReply<'read'> =
       outcome.kind === 'found'
         ? { op: 'read', entry: outcome.entry }
@@ -198,7 +197,7 @@ export class QuestionHandler {
     child.questionsUnderWay++;
     const page = await (isCurrent ? calls.list(query) : calls.lookups.keys(query));
     child.questionsUnderWay--;
-    if (page.kind !== 'listed') return this.#reply(child, id, { status: 'unreached', body: EMPTY });
+    if (page.kind !== 'listed') return this.#reply(child, id, { status: 'unreached', body: NO_BYTES });
     const listed = 'items' in page ? columnsOf(page.items) : { keys: page.keys };
     const reply = { op: 'keys', ...listed, ...(page.nextCursor && { cursor: page.nextCursor }) } as const;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'keys'>(reply) });
@@ -216,7 +215,7 @@ export class QuestionHandler {
     const { calls, volunteers } = this.#parts.cluster;
     const fits =
       change.value === undefined || volunteers.hasRoomFor(child.clientAddress, change.key, change.value.bytes);
-    const admitsDeletion = (): boolean => volunteers.hasRoomFor(child.clientAddress, change.key, EMPTY);
+    const admitsDeletion = (): boolean => volunteers.hasRoomFor(child.clientAddress, change.key, NO_BYTES);
     const isLongHeld = change.condition.isLongHeld || holdsLongByDefault(child.protocol);
     const asked = isLongHeld ? { ...change, condition: { ...change.condition, isLongHeld } } : change;
     const outcome = fits ? await calls.change(asked, admitsDeletion) : ({ kind: 'full' } as const);

@@ -23,6 +23,13 @@ interface Recipient {
   isNamed: boolean;
 }
 
+/** The members' answers to one write. Each member answers at most once. */
+interface Tally {
+  copies: number;
+  /** The HTTP status from each member that has rejected the write. */
+  readonly rejections: Map<Recipient, number>;
+}
+
 /**
  * The adapter for Sopholeth parents, which drop their children's writes. Their own transients post each write to every
  * member, and so does this class. A member sends no ACK to a node that isn't its peer, so its 200 counts as a copy.
@@ -113,11 +120,13 @@ export class DirectWrites {
       this.#outbox.ended(put.messageId, 'quorum');
       return undefined;
     };
-    const answers = new Map<Recipient, SendOutcome>();
+    const tally: Tally = { copies: 0, rejections: new Map() };
     for (const [peer, recipient] of this.#recipients) {
       const answered = (outcome: SendOutcome): void => {
         this.#noteAnswer(peer, recipient, outcome);
-        this.#conclude(put.messageId, answers.set(recipient, outcome));
+        if (outcome.kind === 'rejected') tally.rejections.set(recipient, outcome.status);
+        else tally.copies++;
+        this.#conclude(put.messageId, tally);
       };
       recipient.queue.add({ put, attempt, answered });
     }
@@ -149,13 +158,13 @@ export class DirectWrites {
   }
 
   /** Ends the write if it has its quorum, or if every replica has rejected it. */
-  #conclude(messageId: string, answers: ReadonlyMap<Recipient, SendOutcome>): void {
+  #conclude(messageId: string, { copies, rejections }: Tally): void {
+    // The replicas may have changed since the last answer.
     const replicas = [...this.#recipients.values()].filter(({ isReplica }) => isReplica);
-    const statuses = [...answers.values()].flatMap((outcome) => (outcome.kind === 'rejected' ? outcome.status : []));
-    const copies = answers.size - statuses.length;
     if (copies > 0) this.#outbox.copied(messageId);
     if (copies >= quorumSize(replicas.length, this.#parts.replication)) return this.#outbox.ended(messageId, 'quorum');
-    if (copies > 0 || !replicas.every((recipient) => answers.has(recipient))) return;
+    if (copies > 0 || !replicas.every((recipient) => rejections.has(recipient))) return;
+    const statuses = [...rejections.values()];
     // A full member answers 500.
     if (statuses.every((status) => status === 500)) this.#outbox.ended(messageId, 'full');
     else if (statuses.includes(413)) this.#outbox.ended(messageId, 'refused');

@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../basics/entry.js';
 import type { Version } from '../../basics/version.js';
 import { type Clock, counters, type Ports, type Timer } from '../../ports/ports.js';
 import { type Question, Questions } from '../../ports/questions.js';
@@ -40,9 +41,8 @@ interface TimeoutStep {
   next: 'fail' | 'confirm-request' | 'confirm-no-response';
 }
 
-const NOTHING = new Uint8Array(0);
-const UNREACHED: ParentAnswer = { status: 'unreached', body: NOTHING };
-const OVERLOADED: ParentAnswer = { status: 'overloaded', body: NOTHING };
+const UNREACHED: ParentAnswer = { status: 'unreached', body: NO_BYTES };
+const OVERLOADED: ParentAnswer = { status: 'overloaded', body: NO_BYTES };
 
 /** Sends requests to the parent in order, as fast as its limits allow, and matches its responses. */
 export class ParentRequests {
@@ -97,7 +97,7 @@ export class ParentRequests {
     if (frame.type === 'answer') this.#settle(frame.id, frame);
     else
       for (const result of frame.results)
-        this.#settle(result.id, { status: result.status, body: NOTHING, batched: { result, frame } });
+        this.#settle(result.id, { status: result.status, body: NO_BYTES, batched: { result, frame } });
     this.#send();
   }
 
