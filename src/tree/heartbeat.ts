@@ -17,7 +17,8 @@ export function heartbeatOf(clock: Clock, link: Pick<Link, 'bytesReceived' | 'pi
     nextTickMs: () => Math.ceil(untilTickMs(clock, TICK_MS)),
     received: () => link.bytesReceived,
     onTick: () => {
-      if (++ticks % PING_TICKS === 0) link.ping();
+      ticks++;
+      if (ticks % PING_TICKS === 0) link.ping();
     },
     onSilence,
   });

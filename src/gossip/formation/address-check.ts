@@ -142,10 +142,11 @@ export class AddressCheck {
     const isCurrent = (host: string): boolean => host === self.address.host;
     const isListed = (host: string): boolean => members.roots.has({ ...self.address, host });
     const votes = (host: string): number => answers.filter(({ hosts }) => hosts.includes(host)).length;
-    return answers
-      .flatMap(({ hosts }) => hosts)
-      .filter((host) => isCurrent(host) || (this.mayMove && this.#addresses?.allows(host)))
-      .sort((a, b) => +isListed(b) - +isListed(a) || votes(b) - votes(a) || +isCurrent(b) - +isCurrent(a))[0];
+    const bestFirst = (a: string, b: string): number =>
+      Number(isListed(b)) - Number(isListed(a)) || votes(b) - votes(a) || Number(isCurrent(b)) - Number(isCurrent(a));
+    const confirmed = answers.flatMap(({ hosts }) => hosts);
+    const usable = confirmed.filter((host) => isCurrent(host) || (this.mayMove && this.#addresses?.allows(host)));
+    return usable.sort(bestFirst)[0];
   }
 
   #moveTo(host: string, reason: string): void {

@@ -71,10 +71,12 @@ const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself', 'ba
 
 /** Returns a function that logs a cause once, when two reports in a row agree on it. */
 export function aloneLogger(log: Log): (report: AloneReport | undefined) => void {
-  let last: { readonly cause: AloneCause | undefined; checks: number } = { cause: undefined, checks: 0 };
+  let lastCause: AloneCause | undefined;
+  let timesInARow = 0;
   return (report) => {
-    if (report?.cause !== last.cause) last = { cause: report?.cause, checks: 0 };
-    if (++last.checks !== 2 || report === undefined || !LOGGED_CAUSES.has(report.cause)) return;
+    timesInARow = report?.cause === lastCause ? timesInARow + 1 : 1;
+    lastCause = report?.cause;
+    if (timesInARow !== 2 || report === undefined || !LOGGED_CAUSES.has(report.cause)) return;
     log.warn(`this node is alone: ${report.detail}`, { cause: report.cause });
   };
 }

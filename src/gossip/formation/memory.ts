@@ -98,8 +98,8 @@ export class ClusterMemory {
   /** Whether the seeds are unchanged, or still name another seed or a member of the saved cluster. */
   get hasKnownSeed(): boolean {
     const { former } = this;
-    const { seeds } = this.#settings;
     if (former === undefined) return false;
+    const { seeds } = this.#settings;
     const known = [...former.seeds.split(','), ...former.members.map(({ address }) => formatHostPort(address))];
     const others = seeds.split(',').filter((seed) => seed !== formatHostPort(this.#self.address));
     return former.seeds === seeds || others.some((seed) => known.includes(seed));

@@ -163,7 +163,8 @@ export class Reachability {
   /** Called when a seed could not dial this node. */
   failed(): void {
     const nowMs = this.#clock.monotonicMs();
-    if (this.#failures++ === 0) this.#firstFailureMs = nowMs;
+    if (this.#failures === 0) this.#firstFailureMs = nowMs;
+    this.#failures++;
     const isCertain = this.#failures >= FAILED_DIAL_BACKS && nowMs - this.#firstFailureMs >= LEAST_DOUBT_MS;
     if (isCertain && this.isOpen) this.#conclude('inbound');
   }

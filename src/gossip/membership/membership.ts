@@ -321,7 +321,8 @@ export class UpdateReceiver {
       case 'removed':
         return this.#takeRemoved(update.tombstone);
       case 'restored':
-        return void this.#parts.reunion.lift(update.tombstone);
+        this.#parts.reunion.lift(update.tombstone);
+        return;
       case 'task':
         return this.#takeOperation(update);
     }

@@ -59,7 +59,10 @@ export class Reunion {
     if (ofSpeaker === undefined || state.now.removal !== undefined) return;
     const isBack = (id: string): boolean => ofSelf?.kind === 'removed' && this.#hasRejoinedSince(id, ofSelf.tombstone);
     if (!members.tombstones.bars(speaker) && !isBack(speaker.id)) return;
-    if (ofSpeaker.isAutomatic) return void this.lift(ofSpeaker);
+    if (ofSpeaker.isAutomatic) {
+      this.lift(ofSpeaker);
+      return;
+    }
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
     const isRemoverHere = remover !== undefined && !isGone(remover) && !isBack(remover.id);
     // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding

@@ -219,7 +219,7 @@ export class UpdateQueue {
     return picked.map((item) => item.at(nowMs));
   }
 
-  /** Drops the updates at the front of the queue that have reached their limit. It falls when the cluster shrinks. */
+  /** The limit falls when the cluster shrinks, so the updates that were sent most often may have reached it. */
   #dropSpent(nodes: number): void {
     let first = this.#queue[0];
     while (first !== undefined && first.transmissions >= this.#limitOf(first, nodes)) {

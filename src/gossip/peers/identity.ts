@@ -97,7 +97,8 @@ export class Identity {
     if (joining.identity.id !== theirs.id) return undefined;
     joining.requests++;
     return () => {
-      if (--joining.requests === 0) this.#joining = undefined;
+      joining.requests--;
+      if (joining.requests === 0) this.#joining = undefined;
     };
   }
 }

@@ -91,7 +91,8 @@ export class Latency {
   }
 
   #announcedMs(node: Counted): number {
-    const announced = node === 'self' ? this.#self : node?.isNonVoting ? undefined : node?.extension;
+    if (node !== 'self' && node?.isNonVoting) return 0;
+    const announced = node === 'self' ? this.#self : node?.extension;
     return announced?.stalls ? Number.POSITIVE_INFINITY : (announced?.majorityMs ?? 0);
   }
 

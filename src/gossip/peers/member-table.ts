@@ -570,8 +570,8 @@ export class MemberTable {
 
   /** Handles a later incarnation: either the same process refuted a suspicion, or a new process replaced it. */
   #renew(known: MutableMember, info: NodeInfo, evidence: Evidence): void {
-    const isSame = isSameProcess(info, known);
-    const verdictOf = isSame ? (known.state === 'dead' ? protested : refuted) : renewed;
+    const ofSameProcess = known.state === 'dead' ? protested : refuted;
+    const verdictOf = isSameProcess(info, known) ? ofSameProcess : renewed;
     this.#applyAndVerify(known, verdictOf(known, info, evidence, this.#clock.monotonicMs()));
   }
 

@@ -30,7 +30,10 @@ export class DialBacks {
 
   /** Runs `work`, which makes `count` dial-backs at a time. Returns `undefined` if that would be too many. */
   run<Result>(count: number, work: () => Promise<Result>): Promise<Result> | undefined {
-    if (this.#running + count > MAX_DIAL_BACKS) return void this.#counters.repram_joiners_put_off_total.inc();
+    if (this.#running + count > MAX_DIAL_BACKS) {
+      this.#counters.repram_joiners_put_off_total.inc();
+      return undefined;
+    }
     this.#running += count;
     return work().finally(() => {
       this.#running -= count;

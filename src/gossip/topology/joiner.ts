@@ -315,8 +315,7 @@ export class Joiner {
    */
   #unlessTooOld(outcome: BootstrapOutcome): JoinOutcome {
     const { self, members } = this.#peers;
-    const listed = outcome.kind === 'joined' ? outcome.answer.peers : 'members' in outcome ? outcome.members : [];
-    const others = listed.filter(({ id }) => id !== self.id);
+    const others = nodesListedIn(outcome).filter(({ id }) => id !== self.id);
     // A member lists itself last.
     const matters = (info: NodeInfo): boolean =>
       info === others.at(-1) || (info.enclave === self.enclave && members.roots.trusts(addressOf(info)));
@@ -460,4 +459,9 @@ function refusalFor(reason: string): SeedRefusal {
   if (fault !== undefined) return { cause: 'token', detail: `it requires a join token, but ${TOKEN_PROBLEMS[fault]}` };
   const known = REFUSALS.find(([words]) => words.test(reason));
   return known?.[1] ?? { cause: 'refused', detail: `it responded with ${reason}` };
+}
+
+function nodesListedIn(outcome: BootstrapOutcome): readonly NodeInfo[] {
+  if (outcome.kind === 'joined') return outcome.answer.peers;
+  return 'members' in outcome ? outcome.members : [];
 }

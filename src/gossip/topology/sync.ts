@@ -152,7 +152,10 @@ export class TopologySync {
    * that the reply lists.
    */
   #ask(member: Member): void {
-    if (isUpstream(member)) return void this.#upstream.ask(member);
+    if (isUpstream(member)) {
+      void this.#upstream.ask(member);
+      return;
+    }
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
     const { detector, operations, updateReceiver } = this.#membership;

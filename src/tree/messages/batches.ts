@@ -13,7 +13,7 @@ export const MAX_BATCH_FRAME_BYTES: number = 256 * 1024;
 export function inBatches(composer: Composer, writes: readonly PutMessage[]): readonly (PutFrame | PutsFrame)[] {
   const frames: (PutFrame | PutsFrame)[] = [];
   let batch: PutMessage[] = [];
-  let roomBytes: number = 0;
+  let roomBytes = 0;
   for (const message of writes) {
     const bytes = sizeOf(message);
     if (bytes > MAX_BATCH_BYTES || !fitsPutsCbor(message)) {

@@ -344,13 +344,8 @@ const PAYLOADS: { readonly [Each in TableFrame as Each['type']]: Field<Omit<Each
     table({
       nodeId: required('node_id', readName),
       enclave,
-      // A child is never dialled, so its address may be invalid.
-      address: required(
-        'address',
-        (value = '') => (typeof value === 'string' ? (normaliseHost(value) ?? '') : undefined),
-        hostOnTheWire,
-      ),
-      httpPort: required('http_port', (value = 0) => (isPort(value) ? value : Number.isInteger(value) ? 0 : undefined)),
+      address: required('address', readChildHost, hostOnTheWire),
+      httpPort: required('http_port', readChildPort),
       inbound: required('capabilities', saysInbound, (inbound) => ({ inbound: String(inbound) })),
       extension,
     }),
@@ -386,3 +381,15 @@ const PAYLOADS: { readonly [Each in TableFrame as Each['type']]: Field<Omit<Each
     results: rows(decodeResults, encodeResults),
   }),
 };
+
+/** A child is never dialled, so its address may be invalid. An invalid host reads as empty. */
+function readChildHost(value: unknown = ''): string | undefined {
+  if (typeof value !== 'string') return undefined;
+  return normaliseHost(value) ?? '';
+}
+
+/** A port that is out of range reads as 0. */
+function readChildPort(value: unknown = 0): number | undefined {
+  if (isPort(value)) return value;
+  return Number.isInteger(value) ? 0 : undefined;
+}

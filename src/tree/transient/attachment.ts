@@ -296,7 +296,8 @@ export class Attachment implements ParentListener, SearchListener {
     this.#parts.seeds.refresh();
     if (isPromising) this.#failedSearches = 0;
     const capMs = Math.max(longestPauseMs(this.#candidates.count), isStuck ? MINORITY_CAP_MS : 0);
-    const pauseMs = Math.round(fullJitterMs(rng, this.#failedSearches++, { ...BACKOFF, capMs }));
+    const pauseMs = Math.round(fullJitterMs(rng, this.#failedSearches, { ...BACKOFF, capMs }));
+    this.#failedSearches++;
     this.#pause = clock.setTimer(pauseMs, () => this.#startSearch());
   }
 

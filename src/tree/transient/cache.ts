@@ -80,10 +80,17 @@ export class Cache implements EvictionPolicy {
 
   /** Called when the node becomes a member. It must not spread tasks that may have been finished. */
   stop(): void {
-    const { store } = this.#parts;
-    for (let leaf = 0; this.isOn && leaf < LEAVES; leaf++)
-      for (const { key } of store.inventory.entries(leaf)) if (isReservedKey(key)) store.forget(key);
+    if (this.isOn) this.#forgetReservedKeys();
     this.setSource(false);
+  }
+
+  #forgetReservedKeys(): void {
+    const { store } = this.#parts;
+    for (let leaf = 0; leaf < LEAVES; leaf++) {
+      for (const { key } of store.inventory.entries(leaf)) {
+        if (isReservedKey(key)) store.forget(key);
+      }
+    }
   }
 
   /** Called when the node attaches to a parent. */
@@ -102,10 +109,12 @@ export class Cache implements EvictionPolicy {
     this.#hasOldCopies = false;
     this.#droppedMs = clock.monotonicMs();
     const spared: KeyVersion[] = [];
-    for (let leaf = 0; leaf < LEAVES; leaf++)
-      for (const { key, version } of store.inventory.entries(leaf))
+    for (let leaf = 0; leaf < LEAVES; leaf++) {
+      for (const { key, version } of store.inventory.entries(leaf)) {
         if (this.isUnconfirmed(version)) spared.push({ key, version });
         else store.evict(key);
+      }
+    }
     this.#spared = spared;
   }
 

@@ -78,8 +78,9 @@ export class MemberQueue {
   }
 
   #start(queued: QueuedPost): void {
-    const isLate = this.#ports.clock.monotonicMs() >= queued.untilMs;
-    const message = isLate ? undefined : queued.post.attempt(queued.attempts++ === 0);
+    if (this.#ports.clock.monotonicMs() >= queued.untilMs) return this.#remove(queued);
+    queued.attempts++;
+    const message = queued.post.attempt(queued.attempts === 1);
     if (message === undefined) return this.#remove(queued);
     queued.isUnderWay = true;
     this.#requests++;
@@ -96,7 +97,8 @@ export class MemberQueue {
       this.#remove(queued);
       queued.post.answered(outcome);
     } else if (outcome.kind === 'reset') {
-      if (++queued.resets >= MAX_RESETS) this.#remove(queued);
+      queued.resets++;
+      if (queued.resets >= MAX_RESETS) this.#remove(queued);
     } else if (this.#posts.size > 0) {
       this.#pause ??= this.#ports.clock.setTimer(PAUSE_MS, () => {
         this.#pause = undefined;
