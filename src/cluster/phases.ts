@@ -43,6 +43,9 @@ const START: Step = { to: 'member', effects: ['start-parts'] };
 
 const attach = (to: Phase): Step => ({ to, effects: ['call-parent', 'stop-member-parts', 'resign'] });
 
+// A removal can also arrive in `stopped`, because the port stays open while the node says goodbye. The node then only logs
+// its removal: the shutdown has run its own hand-off, so `Repair.giveAll` starts none. The shutdown ends with a second
+// `stop`, which leads back to `stopped`.
 const IN_ANY_PHASE: Steps = {
   removal: { to: 'handing-off', effects: ['hand-off'] },
   stop: { to: 'stopped', effects: ['stop-member-parts', 'stop-watchers'] },
