@@ -38,12 +38,16 @@ export class Comeback {
   /** Call this regularly. If it returns true, the caller must check. */
   isDue(nowMs: number, isCutOff: boolean): boolean {
     if (!isCutOff) this.#servedMs = nowMs;
-    const dueMs = isCutOff
-      ? Math.max(this.#sinceMs, this.#servedMs) + CUT_OFF_PAUSE_MS
-      : Math.max(this.#sinceMs + ceilingMs(this.#checks, PAUSE), this.#lossMs + ceilingMs(2 * this.#losses, HOLD));
-    if (nowMs < dueMs) return false;
+    if (nowMs < this.#dueMs(isCutOff)) return false;
     if (!isCutOff) this.#checks++;
     this.#sinceMs = nowMs;
     return true;
+  }
+
+  #dueMs(isCutOff: boolean): number {
+    if (isCutOff) return Math.max(this.#sinceMs, this.#servedMs) + CUT_OFF_PAUSE_MS;
+    const pauseEndMs = this.#sinceMs + ceilingMs(this.#checks, PAUSE);
+    const holdEndMs = this.#lossMs + ceilingMs(2 * this.#losses, HOLD);
+    return Math.max(pauseEndMs, holdEndMs);
   }
 }

@@ -197,7 +197,9 @@ export class SeedBook {
     }
     return seeds.filter((seed) => {
       const lead = leads.get(formatHostPort(seed));
-      return seed.ip === undefined || lead === undefined || familyOf(seed.ip) === (lead.v6 > lead.v4 ? 'v6' : 'v4');
+      if (seed.ip === undefined || lead === undefined) return true;
+      const betterFamily = lead.v6 > lead.v4 ? 'v6' : 'v4';
+      return familyOf(seed.ip) === betterFamily;
     });
   }
 

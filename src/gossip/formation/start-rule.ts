@@ -8,6 +8,7 @@ import type { MemberTable } from '../peers/member-table.js';
 import type { Self } from '../peers/self.js';
 import { isAlive, type VoterTable } from '../peers/voter-table.js';
 import type { ClusterRecord } from './memory.js';
+import type { RosterEntry } from './roster.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 
 /** The inputs for deciding whether a starting node has found its cluster. */
@@ -234,11 +235,13 @@ function awaitedVoters(
   if (list === undefined || awaitsOthers) return undefined;
   const electors = electorsOf(list);
   const nodes = voterTable.nodesOf(electors);
-  // The tie-breaker counts if it is back, but it may have stopped for good.
-  return electors
-    .map((voter, at) => ({ ...voter, isBack: isAlive(nodes[at]) }))
-    .filter((voter, at) => voter.isBack || (at < list.voters.length && !voterTable.isWrittenOff(voter)))
-    .map(({ id, address, isBack }) => ({ id, address, isBack }));
+  return electors.flatMap((voter, at) => {
+    const isBack = isAlive(nodes[at]);
+    // The tie-breaker counts if it is back, but it may have stopped for good.
+    const isTieBreaker = at >= list.voters.length;
+    const counts = isBack || (!isTieBreaker && !voterTable.isWrittenOff(voter));
+    return counts ? [{ id: voter.id, address: voter.address, isBack }] : [];
+  });
 }
 
 function awaitedMembers({ self, members, book }: StartFacts, remembered: ClusterRecord): readonly Awaited[] {
@@ -246,12 +249,12 @@ function awaitedMembers({ self, members, book }: StartFacts, remembered: Cluster
   // A member that answers with a different --cluster name has left for good.
   const former = remembered.members.filter(({ address }) => book.whyRejectedBy(address)?.cause !== 'cluster');
   const counted = met.length === 0 ? former : former.filter(({ enclave }) => enclave === self.enclave);
-  const others = counted.map(({ id, address }) => ({
-    id,
-    address: formatHostPort(address),
-    isBack: met.some(
-      (member) => member.id === id || (!isNamed(member.extension) && sameHostPort(member.address, address)),
-    ),
+  const isBack = ({ id, address }: RosterEntry): boolean =>
+    met.some((member) => member.id === id || (!isNamed(member.extension) && sameHostPort(member.address, address)));
+  const others = counted.map((entry) => ({
+    id: entry.id,
+    address: formatHostPort(entry.address),
+    isBack: isBack(entry),
   }));
   return [{ id: self.id, address: formatHostPort(self.address), isBack: true }, ...others];
 }

@@ -338,8 +338,11 @@ export class SuspicionWatch {
    */
   #isWorthTelling({ id, strikes }: Member, failure: ProbeFailure): boolean {
     if (failure === 'refused') return true;
-    const needed = STRIKES_TO_TELL + (this.#parts.health.silenceFactor(id) > 1 ? 1 : 0);
-    return strikes + (failure === 'absent' ? 1 : 0) + (this.suspicions.isPublic(id) ? 1 : 0) >= needed;
+    let needed = STRIKES_TO_TELL;
+    if (this.#parts.health.silenceFactor(id) > 1) needed++;
+    if (this.suspicions.isPublic(id)) needed--;
+    if (failure === 'absent') needed--;
+    return strikes >= needed;
   }
 
   #circumstances(member: Member): Circumstances {

@@ -180,9 +180,10 @@ export class VoterTable {
     const hasNewDirectory = (process: Self | Member['extension']): boolean =>
       process?.canMigrate === true && !process.isNamed && !process.returning && !process.heldSlot;
     // Voters that have had one address in turn can't share one node.
-    const isInPlace = ({ id, address }: Self | Member): boolean =>
-      voters.find((each) => each.address === formatHostPort(address) && !isHere(each))?.id === voter.id &&
-      !voters.some((each) => each.id === id);
+    const isInPlace = ({ id, address }: Self | Member): boolean => {
+      const firstMissing = voters.find((each) => each.address === formatHostPort(address) && !isHere(each));
+      return firstMissing?.id === voter.id && !voters.some((each) => each.id === id);
+    };
     if (hasNewDirectory(this.#self) && isInPlace(this.#self)) return 'self';
     return this.#members.enclavePeers().find((member) => hasNewDirectory(member.extension) && isInPlace(member));
   }

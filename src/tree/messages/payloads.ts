@@ -132,15 +132,17 @@ function isGoodbye({ reason, alternative_parents: alternatives }: JsonObject): b
 /** Frames carry the sender's times as they are. */
 const NO_SHIFT: Shift = { entryMs: 0, decidedMs: 0 };
 
-/** Returns `undefined` if the value is not an object or has an invalid field. Go sends `null` for an absent field. */
+/** Go sends `null` for an absent field. */
+function withoutNulls(object: JsonObject): JsonObject {
+  if (!Object.values(object).includes(null)) return object;
+  return Object.fromEntries(Object.entries(object).filter(([, value]) => value !== null));
+}
+
+/** Returns `undefined` if the value is not an object or has an invalid field. */
 function tryRead<T>({ read }: Field<T>, value: unknown): T | undefined {
   if (!isJsonObject(value)) return undefined;
-  const hasNull = Object.values(value).includes(null);
   try {
-    return read(
-      hasNull ? Object.fromEntries(Object.entries(value).filter(([, each]) => each !== null)) : value,
-      NO_SHIFT,
-    );
+    return read(withoutNulls(value), NO_SHIFT);
   } catch (error) {
     if (error instanceof InvalidField) return undefined;
     throw error;

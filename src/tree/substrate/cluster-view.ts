@@ -165,9 +165,9 @@ function deadFor({ cluster: { members, voterTable }, self }: ParentParts, enclav
     const address = isKnown || voterTable.isWrittenOff(voter) ? undefined : parseHostPort(voter.address);
     return address ? [{ id, address: address.host, httpPort: address.port, enclave: self.enclave }] : [];
   });
-  return [...unmet, ...members.dead().map((member) => candidateOf(memberInfo(member)))]
-    .sort((a, b) => Number(b.enclave === enclave) - Number(a.enclave === enclave))
-    .slice(0, MAX_VIEW_MEMBERS);
+  const dead = members.dead().map((member) => candidateOf(memberInfo(member)));
+  const rank = (candidate: Candidate): number => (candidate.enclave === enclave ? 0 : 1);
+  return [...unmet, ...dead].sort((a, b) => rank(a) - rank(b)).slice(0, MAX_VIEW_MEMBERS);
 }
 
 /**

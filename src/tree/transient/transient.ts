@@ -171,7 +171,8 @@ export class Transient implements Uplink, AttachmentListener {
   get #cutOffSinceMs(): number | undefined {
     const { clock } = this.#parts;
     const localMs = this.#cutOffMs ?? (this.#attachment.isStranded ? this.#attachment.parent?.heardMs : undefined);
-    return localMs === undefined || !this.#isUsed ? undefined : Math.round(clock.wallMs() - (clock.nowMs() - localMs));
+    if (localMs === undefined || !this.#isUsed) return undefined;
+    return Math.round(clock.wallMs() - (clock.nowMs() - localMs));
   }
 
   /** The members that the parent has reported. */
@@ -325,9 +326,10 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#attachment.handover) await this.#attachment.handover;
     const parent = this.#attachment.parent;
     if (parent === undefined || this.#attachment.isOffline || !this.#isAskable(parent.info)) return undefined;
-    const answer = await (parent.takesBatches && question.op === 'read' && !question.lineage
-      ? this.#watched(parent.requests.read(question.key, question.held, this.#timeoutMs))
-      : this.#ask(parent, question, this.#timeoutMs));
+    const isBatched = parent.takesBatches && question.op === 'read' && !question.lineage;
+    const answer = isBatched
+      ? await this.#watched(parent.requests.read(question.key, question.held, this.#timeoutMs))
+      : await this.#ask(parent, question, this.#timeoutMs);
     const isInterrupted = answer.status !== 'ok' && parent !== this.#attachment.parent;
     return isInterrupted && mayRepeat ? this.#askToRead(question, false) : answer;
   }
