@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
 import { PortGuard } from '../../src/api/routing/port-guard.js';
+import { ROUTES } from '../../src/api/routing/routes.js';
 import { OPTIONS } from '../../src/config/options.js';
 import { PrometheusMetrics } from '../../src/runtime/metrics.js';
 import { SimDisk } from './world/node.js';
@@ -26,8 +27,9 @@ function startGuarded(site, id, machine, { seeds, disk, ...settings }) {
   node.answer = async (request) => {
     const req = { headers: { ...request.headers }, socket: { remoteAddress: request.ip } };
     const res = { req, writeHead: (status) => Object.assign(res, { status }), end: () => undefined };
-    const isLetIn = await guard.admit(req, res, request.path);
-    return isLetIn ? answer({ ...request, ...req }) : { status: res.status, headers: {}, body: Buffer.alloc(0) };
+    const verdict = await guard.admit(req, res, request.path, ROUTES[request.path]);
+    if (verdict === 'refused') return { status: res.status, headers: {}, body: Buffer.alloc(0) };
+    return answer(request, verdict === 'outsider');
   };
   return { node, guard };
 }

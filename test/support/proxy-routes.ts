@@ -1,6 +1,7 @@
 import { JOB_CALLS } from '../../src/api/calls/job-calls.js';
-import { MEANT, METRICS_PATH, WATCH_PATH } from '../../src/api/calls/paths.js';
+import { METRICS_PATH, WATCH_PATH } from '../../src/api/calls/paths.js';
 import { VALUE_CALLS } from '../../src/api/calls/value-calls.js';
+import { ALIASES } from '../../src/api/routing/route-lookup.js';
 import { DATA_PREFIX } from '../../src/contract/http-api.js';
 import {
   BOOTSTRAP_PATH,
@@ -22,7 +23,7 @@ export interface ProxyRoute {
 const PEER_PATHS: readonly string[] = [BOOTSTRAP_PATH, MESSAGE_PATH, MUX_PATH, REPLICA_PATH, TREE_PATH];
 
 function isForClients(path: string): boolean {
-  return !path.startsWith(CLUSTER_PREFIX) && !PEER_PATHS.includes(path) && (MEANT.get(path) ?? path) !== METRICS_PATH;
+  return !path.startsWith(CLUSTER_PREFIX) && !PEER_PATHS.includes(path) && (ALIASES.get(path) ?? path) !== METRICS_PATH;
 }
 
 /** Lists the calls in the tables, the operations in a node's OpenAPI description, and the peer routes. */

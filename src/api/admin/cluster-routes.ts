@@ -1,124 +1,69 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+// Admin routes to inspect, remove and drain nodes, and to follow those operations.
+
 import { MAX_ID_BYTES } from '../../basics/limits.js';
 import { isName } from '../../basics/text.js';
-import { DRAIN_PATH, NODES_PATH, OPERATIONS_PATH, pathSegment } from '../../network/envelope/paths.js';
-import { AdminAccess } from '../../network/http/admin-access.js';
-import { isRead, replyJson, replyMethodNotAllowed, replyRemoved, replyText } from '../../network/http/replies.js';
-import { flagIn, percentDecode, type RequestTarget } from '../../network/http/request-target.js';
+import { OPERATIONS_PATH, pathSegment } from '../../network/envelope/paths.js';
+import { jsonReply, REMOVED_REPLY, type Reply, textReply } from '../../network/http/replies.js';
+import { flagIn, percentDecode } from '../../network/http/request-target.js';
 import type { NodeReport, RemovalAnswer } from '../../operations/operations.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import type { Operation } from '../../wire/message.js';
 import { valid } from '../calls/refusals.js';
+import type { RouteRequest } from '../calls/route-request.js';
 import type { ClusterNode } from '../client/answers.js';
 import { placeOf } from '../events/member-events.js';
 import { vitalsOf } from '../status/vitals.js';
-import type { AdminParts, AdminRoutes } from './admin-routes.js';
-import { groupRoutes } from './group-routes.js';
-import { invitationRoutes } from './invitation-routes.js';
-import { migrationRoutes, operationJson } from './migration-routes.js';
-import { rolloutRoutes } from './rollout-routes.js';
-import { rootListRoutes } from './root-list-routes.js';
+import type { AdminParts } from './admin-parts.js';
+import { operationJson } from './migration-routes.js';
 
-/** The admin API, with which operators inspect and manage the cluster. This class checks access for every request. */
-export class ClusterRoutes {
-  readonly #routes;
-  readonly #access: AdminAccess;
-
-  constructor(parts: AdminParts, adminToken: string | undefined, loopbackUrl?: () => string | undefined) {
-    this.#access = new AdminAccess(adminToken, loopbackUrl);
-    const tables = [
-      nodeRoutes,
-      rolloutRoutes,
-      rootListRoutes,
-      invitationRoutes,
-      groupRoutes,
-      migrationRoutes,
-      operationRoutes,
-    ];
-    this.#routes = tables
-      .flatMap((table) => Object.entries(table(parts)))
-      .map(([route, methods]) => ({ route, pattern: patternOf(route), methods }));
-  }
-
-  /** All routes, with path parameters in braces. */
-  get paths(): readonly string[] {
-    return this.#routes.map(({ route }) => route);
-  }
-
-  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
-    const refusal = this.#access.whyNotAdmin(req);
-    // Dropping Origin suppresses the CORS headers, so other web pages can't read the response.
-    delete req.headers.origin;
-    if (refusal !== undefined) return replyText(res, refusal.status, refusal.text, refusal.headers);
-    const { pattern, methods } = this.#routes.find((route) => route.pattern.test(path)) ?? {};
-    if (methods === undefined) return replyText(res, 404, 'Not found');
-    const encoded = pattern?.exec(path)?.[1];
-    const id = encoded === undefined ? '' : valid(idOf(encoded));
-    const handler = (isRead(req) && methods.READ) || methods[req.method as keyof typeof methods];
-    if (handler !== undefined) return handler({ req, res, query, id });
-    replyMethodNotAllowed(res, [...Object.keys(methods), 'OPTIONS'].join(', ').replace('READ', 'GET, HEAD'));
-  }
+export async function listNodes({ core }: AdminParts): Promise<Reply> {
+  const reports = await core.operations.nodes();
+  return jsonReply(200, { nodes: reports.map(nodeJson) });
 }
 
-function nodeRoutes(parts: AdminParts): AdminRoutes {
+export async function showNode({ core }: AdminParts, { subject: id }: RouteRequest): Promise<Reply> {
+  const report = await core.operations.node(id);
+  return report === undefined ? textReply(404, unknownNode(id)) : jsonReply(200, nodeJson(report));
+}
+
+export async function removeNode(parts: AdminParts, request: RouteRequest): Promise<Reply | undefined> {
+  const { subject: id, query } = request;
+  const answer = await parts.core.operations.remove(id, { force: valid(flagIn(query, 'force')) });
+  if (answer.kind === 'accepted') return acceptedReply(parts, answer.operation);
+  if (answer.kind === 'needs-root') return parts.relay.pass(request, { subject: id });
+  if (answer.kind === 'outside') return REMOVED_REPLY;
+  if (answer.kind === 'already-removed') return jsonReply(200, { status: 'already_removed' });
+  return textReply(...whyNotRemoved(id, answer));
+}
+
+export async function drain(parts: AdminParts, { query }: RouteRequest): Promise<Reply> {
   const { operations } = parts.core;
-  const accepted = (res: ServerResponse, operation: Operation): void =>
-    replyJson(res, 202, operationJson(parts, operation), [
-      'Location',
-      `${OPERATIONS_PATH}/${pathSegment(operation.id)}`,
-    ]);
-  return {
-    [NODES_PATH]: { READ: async ({ res }) => replyJson(res, 200, { nodes: (await operations.nodes()).map(nodeJson) }) },
-    [`${NODES_PATH}/{id}`]: {
-      async READ({ res, id }) {
-        const report = await operations.node(id);
-        if (report === undefined) return replyText(res, 404, unknownNode(id));
-        replyJson(res, 200, nodeJson(report));
-      },
-      async DELETE({ req, res, query, id }) {
-        const answer = await operations.remove(id, { force: valid(flagIn(query, 'force')) });
-        if (answer.kind === 'accepted') return accepted(res, answer.operation);
-        if (answer.kind === 'needs-root') return parts.relay.pass(req, res, { subject: id });
-        if (answer.kind === 'outside') return replyRemoved(res);
-        if (answer.kind === 'already-removed') return replyJson(res, 200, { status: 'already_removed' });
-        replyText(res, ...whyNotRemoved(id, answer));
-      },
-    },
-    [DRAIN_PATH]: {
-      async POST({ res, query }) {
-        const waits = valid(flagIn(query, 'wait'));
-        const operation = operations.drain();
-        if (!waits) return accepted(res, operation);
-        replyJson(res, 200, operationJson(parts, await operations.drained));
-      },
-    },
-  };
+  const waits = valid(flagIn(query, 'wait'));
+  const operation = operations.drain();
+  if (!waits) return acceptedReply(parts, operation);
+  return jsonReply(200, operationJson(parts, await operations.drained));
 }
 
-function operationRoutes(parts: AdminParts): AdminRoutes {
-  const { operations } = parts.core;
-  return {
-    [OPERATIONS_PATH]: {
-      READ: ({ res }) => replyJson(res, 200, { tasks: operations.all().map((each) => operationJson(parts, each)) }),
-    },
-    [`${OPERATIONS_PATH}/{id}`]: {
-      async READ({ req, res, id }) {
-        if (await parts.relay.follow(req, res, id)) return;
-        const operation = operations.get(id);
-        if (operation === undefined) return replyText(res, 404, `Operation ${quoted(id)} not found`);
-        replyJson(res, 200, operationJson(parts, operation));
-      },
-    },
-  };
+export function listOperations(parts: AdminParts): Reply {
+  return jsonReply(200, { tasks: parts.core.operations.all().map((each) => operationJson(parts, each)) });
 }
 
-/** Builds a regex that matches the route and captures its path parameter. */
-function patternOf(route: string): RegExp {
-  return new RegExp(`^${route.replace(/\{\w+\}/, '(.*)')}$`);
+export async function showOperation(parts: AdminParts, request: RouteRequest): Promise<Reply> {
+  const id = request.subject;
+  const relayed = await parts.relay.follow(request, id);
+  if (relayed !== undefined) return relayed;
+  const operation = parts.core.operations.get(id);
+  if (operation === undefined) return textReply(404, `Operation ${quoted(id)} not found`);
+  return jsonReply(200, operationJson(parts, operation));
+}
+
+function acceptedReply(parts: AdminParts, operation: Operation): Reply {
+  const location = `${OPERATIONS_PATH}/${pathSegment(operation.id)}`;
+  return jsonReply(202, operationJson(parts, operation), ['Location', location]);
 }
 
 /** Decodes an id from a path. Like a key, an id may contain slashes, percent-encoded or not. */
-function idOf(encoded: string): Parsed<string> {
+export function parseId(encoded: string): Parsed<string> {
   const id = percentDecode(encoded);
   if (id === undefined) return refuse('Invalid id: must be percent-encoded UTF-8');
   return isName(id) ? accept(id) : refuse(`Invalid id: must be 1 to ${MAX_ID_BYTES} bytes of printable UTF-8`);

@@ -1,38 +1,51 @@
-import { GROUPS_PATH } from '../../network/envelope/paths.js';
-import { replyJson, replyText } from '../../network/http/replies.js';
+// Admin routes to inspect manager groups and to pause or resume healing.
+
+import { jsonReply, type Reply, textReply } from '../../network/http/replies.js';
 import type { GroupPlan, GroupReport } from '../../operations/healing/cluster-groups.js';
 import { quoted } from '../../runtime/text.js';
+import type { LaterReply, RouteRequest } from '../calls/route-request.js';
 import type { ClusterGroup, ClusterGroupPlan } from '../client/answers.js';
-import type { AdminParts, AdminRequest, AdminRoutes } from './admin-routes.js';
+import type { AdminParts } from './admin-parts.js';
 
-/** Admin routes to inspect manager groups and to pause or resume healing. */
-export function groupRoutes({ core: { groups }, relay }: AdminParts): AdminRoutes {
-  const unknown = ({ res, id }: AdminRequest): void => {
-    const known = groups.all().map((group) => quoted(group.name));
-    const others = known.length === 0 ? 'there are no groups' : `known groups: ${known.join(', ')}`;
-    replyText(res, 404, `Group ${quoted(id)} not found; ${others}`);
-  };
-  const report = (request: AdminRequest): void => {
-    const group = groups.all().find(({ name }) => name === request.id);
-    return group === undefined ? unknown(request) : replyJson(request.res, 200, groupJson(group));
-  };
-  const order = async (request: AdminRequest, what: 'pause' | 'resume'): Promise<void> => {
-    if (relay.isNeededForGroup(request.id)) return relay.pass(request.req, request.res);
-    return (await groups[what](request.id)) ? report(request) : unknown(request);
-  };
-  return {
-    [GROUPS_PATH]: { READ: ({ res }) => replyJson(res, 200, groups.all().map(groupJson)) },
-    [`${GROUPS_PATH}/{name}/plan`]: {
-      READ(request) {
-        if (relay.isNeededForGroup(request.id)) return relay.pass(request.req, request.res);
-        const plan = groups.plan(request.id);
-        return plan === undefined ? unknown(request) : replyJson(request.res, 200, planJson(plan));
-      },
-    },
-    [`${GROUPS_PATH}/{name}/pause`]: { POST: (request) => order(request, 'pause') },
-    [`${GROUPS_PATH}/{name}/resume`]: { POST: (request) => order(request, 'resume') },
-    [`${GROUPS_PATH}/{name}`]: { READ: report },
-  };
+export function listGroups({ core }: AdminParts): Reply {
+  return jsonReply(200, core.groups.all().map(groupJson));
+}
+
+export function showGroup(parts: AdminParts, { subject: name }: RouteRequest): Reply {
+  const group = parts.core.groups.all().find((each) => each.name === name);
+  return group === undefined ? unknownGroup(parts, name) : jsonReply(200, groupJson(group));
+}
+
+export function showPlan(parts: AdminParts, request: RouteRequest): LaterReply {
+  const name = request.subject;
+  if (parts.relay.isNeededForGroup(name)) return parts.relay.pass(request);
+  const plan = parts.core.groups.plan(name);
+  return plan === undefined ? unknownGroup(parts, name) : jsonReply(200, planJson(plan));
+}
+
+export function pauseGroup(parts: AdminParts, request: RouteRequest): LaterReply {
+  return changeHealing(parts, request, 'pause');
+}
+
+export function resumeGroup(parts: AdminParts, request: RouteRequest): LaterReply {
+  return changeHealing(parts, request, 'resume');
+}
+
+async function changeHealing(
+  parts: AdminParts,
+  request: RouteRequest,
+  order: 'pause' | 'resume',
+): Promise<Reply | undefined> {
+  const name = request.subject;
+  if (parts.relay.isNeededForGroup(name)) return parts.relay.pass(request);
+  const isKnown = await parts.core.groups[order](name);
+  return isKnown ? showGroup(parts, request) : unknownGroup(parts, name);
+}
+
+function unknownGroup({ core }: AdminParts, name: string): Reply {
+  const known = core.groups.all().map((group) => quoted(group.name));
+  const others = known.length === 0 ? 'there are no groups' : `known groups: ${known.join(', ')}`;
+  return textReply(404, `Group ${quoted(name)} not found; ${others}`);
 }
 
 function groupJson({ name, size, quorum, leader, isPaused, isNew, members }: GroupReport): ClusterGroup {

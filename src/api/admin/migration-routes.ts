@@ -1,17 +1,19 @@
+// Admin routes for migrations, in which one node replaces another.
+
 import { MAX_ID_BYTES } from '../../basics/limits.js';
 import { isName } from '../../basics/text.js';
 import { didYouMean } from '../../config/similar-names.js';
 import { MIGRATIONS_PATH, pathSegment } from '../../network/envelope/paths.js';
-import { replyJson, replyText } from '../../network/http/replies.js';
+import { jsonReply, type Reply, textReply } from '../../network/http/replies.js';
 import { saysTargetIsDown } from '../../operations/migration/away-targets.js';
 import type { CancelAnswer, MigrationAnswer, MigrationWish } from '../../operations/migration/migrations.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { type JsonObject, parseJsonObject } from '../../wire/fields.js';
 import type { Operation } from '../../wire/message.js';
+import type { RouteRequest } from '../calls/route-request.js';
 import type { ClusterMigration, ClusterOperation } from '../client/answers.js';
 import { migrationOf } from '../client/migration.js';
-import { replyToBadBody } from '../data/data-routes.js';
-import type { AdminParts, AdminRequest, AdminRoutes } from './admin-routes.js';
+import type { AdminParts } from './admin-parts.js';
 
 /** Converts an operation to its JSON form for clients. */
 export function operationJson(
@@ -36,7 +38,7 @@ export function operationJson(
 }
 
 /** Maximum request body size. It fits two ids even if every character is escaped. */
-const MAX_WISH_BYTES = 4096;
+export const MAX_WISH_BYTES = 4096;
 const FIELDS = ['source', 'target', 'dry_run'] as const;
 const FORM = '{ "source": ID, "target": ID, "dry_run": false }';
 
@@ -48,44 +50,45 @@ const REFUSAL_STATUS: Readonly<
   'no-answer': 504,
 };
 
-/** Admin routes for migrations, in which one node replaces another. */
-export function migrationRoutes(parts: AdminParts): AdminRoutes {
-  const { core, bodies, relay } = parts;
-  const json = (operation: Operation): ClusterMigration => migrationOf(operationJson(parts, operation));
-  const list = ({ res }: AdminRequest): void => replyJson(res, 200, { migrations: core.migrations.all().map(json) });
-  const show = async ({ req, res, id }: AdminRequest): Promise<void> => {
-    if (await relay.follow(req, res, id)) return;
-    const operation = core.migrations.get(id);
-    if (operation === undefined) return replyText(res, 404, unknownMigration(id));
-    replyJson(res, 200, json(operation));
-  };
-  const begin = async ({ req, res }: AdminRequest): Promise<void> => {
-    const body = await bodies.read(req, MAX_WISH_BYTES, 'clients');
-    if (!body.ok) return replyToBadBody(res, body.reason, MAX_WISH_BYTES);
-    const wish = wishIn(body.bytes);
-    if (!wish.ok) return replyText(res, 400, wish.detail ?? 'Bad request');
-    const { source, target, dryRun } = wish.value;
-    const answer = await core.migrations.begin({ source, target }, { dryRun });
-    if (answer.kind === 'needs-root') return relay.pass(req, res, { body: body.bytes, subject: source });
-    if (answer.kind === 'possible') return replyJson(res, 200, { status: 'possible', source, target });
-    if (answer.kind !== 'accepted')
-      return replyText(res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
-    const { operation } = answer;
-    replyJson(res, 202, json(operation), ['Location', `${MIGRATIONS_PATH}/${pathSegment(operation.id)}`]);
-  };
-  const cancel = async ({ req, res, id }: AdminRequest): Promise<void> => {
-    const answer = relay.hasStarted(id) ? 'needs-root' : await core.migrations.cancel(id);
-    if (answer === 'needs-root') return relay.pass(req, res);
-    const operation = core.migrations.get(id);
-    if (answer === 'unknown' || operation === undefined) return replyText(res, 404, unknownMigration(id));
-    if (answer === 'cancelled') return replyJson(res, 202, json(operation));
-    replyText(res, ...cancelRefusal(answer, operation));
-  };
-  return {
-    [MIGRATIONS_PATH]: { READ: list, POST: begin },
-    [`${MIGRATIONS_PATH}/{id}/cancel`]: { POST: cancel },
-    [`${MIGRATIONS_PATH}/{id}`]: { READ: show },
-  };
+export function listMigrations(parts: AdminParts): Reply {
+  return jsonReply(200, { migrations: parts.core.migrations.all().map((each) => migrationJson(parts, each)) });
+}
+
+export async function showMigration(parts: AdminParts, request: RouteRequest): Promise<Reply> {
+  const id = request.subject;
+  const relayed = await parts.relay.follow(request, id);
+  if (relayed !== undefined) return relayed;
+  const operation = parts.core.migrations.get(id);
+  if (operation === undefined) return textReply(404, unknownMigration(id));
+  return jsonReply(200, migrationJson(parts, operation));
+}
+
+export async function beginMigration(parts: AdminParts, request: RouteRequest): Promise<Reply | undefined> {
+  const body = await request.body();
+  const wish = wishIn(body);
+  if (!wish.ok) return textReply(400, wish.detail ?? 'Bad request');
+  const { source, target, dryRun } = wish.value;
+  const answer = await parts.core.migrations.begin({ source, target }, { dryRun });
+  if (answer.kind === 'needs-root') return parts.relay.pass(request, { body, subject: source });
+  if (answer.kind === 'possible') return jsonReply(200, { status: 'possible', source, target });
+  if (answer.kind !== 'accepted') return textReply(REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
+  const location = `${MIGRATIONS_PATH}/${pathSegment(answer.operation.id)}`;
+  return jsonReply(202, migrationJson(parts, answer.operation), ['Location', location]);
+}
+
+export async function cancelMigration(parts: AdminParts, request: RouteRequest): Promise<Reply | undefined> {
+  const { core, relay } = parts;
+  const id = request.subject;
+  const answer = relay.hasStarted(id) ? 'needs-root' : await core.migrations.cancel(id);
+  if (answer === 'needs-root') return relay.pass(request);
+  const operation = core.migrations.get(id);
+  if (answer === 'unknown' || operation === undefined) return textReply(404, unknownMigration(id));
+  if (answer === 'cancelled') return jsonReply(202, migrationJson(parts, operation));
+  return textReply(...cancelRefusal(answer, operation));
+}
+
+function migrationJson(parts: AdminParts, operation: Operation): ClusterMigration {
+  return migrationOf(operationJson(parts, operation));
 }
 
 function unknownMigration(id: string): string {

@@ -1,9 +1,9 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { formatHostPort, type HostPort, sameHostPort } from '../../basics/address.js';
 import { setNewest } from '../../basics/bounded.js';
 import { ERROR_HEADER } from '../../contract/http-api.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
-import { type RawHeaders, RETRY, reply, replyText } from '../../network/http/replies.js';
+import { JSON_TYPE, type RawHeaders, RETRY, type Reply, textReply } from '../../network/http/replies.js';
 import { parseTarget, percentDecode } from '../../network/http/request-target.js';
 import type { DialTls } from '../../network/transport/dialing.js';
 import { PeerConnections } from '../../network/transport/peer-connections.js';
@@ -11,6 +11,7 @@ import { ATTEMPT_MS, type PeerAnswer } from '../../network/transport/peer-link.j
 import { mayManage } from '../../operations/authority.js';
 import { overflowsOf } from '../../ports/overflows.js';
 import type { Metrics } from '../../ports/ports.js';
+import type { RouteRequest } from '../calls/route-request.js';
 
 /** Marks a request that a volunteer has passed on. A root without an admin token rejects any request with `Via`. */
 const VIA = '1.1 repram-volunteer';
@@ -34,7 +35,7 @@ interface Command {
 
 /**
  * Passes the admin commands that need a root from a volunteer to a root, which checks its own admin token.
- * `ClusterRoutes` has already checked access to this node.
+ * `Router` has already checked access to this node.
  */
 export class RootRelay {
   readonly #members: MemberTable;
@@ -57,42 +58,40 @@ export class RootRelay {
     return this.#started.has(operationId);
   }
 
-  /** Replies with a root's response. Tries the next root only if the request surely wasn't delivered. */
-  async pass(req: IncomingMessage, res: ServerResponse, { body = NO_BODY, subject }: Command = {}): Promise<void> {
+  /** Returns a root's response. Tries the next root only if the request surely wasn't delivered. */
+  async pass({ req, res }: RouteRequest, { body = NO_BODY, subject }: Command = {}): Promise<Reply | undefined> {
     if (req.headers.via?.includes(VIA)) {
-      return replyText(res, 503, 'This node is not a root on its own root list. Nothing was changed', RETRY);
+      return textReply(503, 'This node is not a root on its own root list. Nothing was changed', RETRY);
     }
     for (const root of this.#roots(subject)) {
       // The operator has given up, so the command must not take effect later.
-      if (res.destroyed) return;
+      if (res.destroyed) return undefined;
       const answer = await this.#send(root, req, body, COMMAND_MS);
       if (answer === 'undelivered') continue;
       const who = `${ONLY_ROOTS}, and the root at ${formatHostPort(root)}`;
-      if (answer === 'lost') return replyText(res, 504, `${who} did not answer. Check whether the command ran`);
+      if (answer === 'lost') return textReply(504, `${who} did not answer. Check whether the command ran`);
       if (answer.status >= 400) {
         const text = `${who} answered: ${Buffer.from(answer.body).toString()}`;
-        return replyText(res, answer.status, text, headersOf(answer));
+        return textReply(answer.status, text, headersOf(answer));
       }
       this.#remember(answer, root);
-      return replyWith(res, answer);
+      return replyWith(answer);
     }
-    replyText(res, 503, `${ONLY_ROOTS}, and this node cannot reach any root. Nothing was changed`, RETRY);
+    return textReply(503, `${ONLY_ROOTS}, and this node cannot reach any root. Nothing was changed`, RETRY);
   }
 
   /**
    * Answers a read of an operation that was started through this node, by asking the root. Gossip may not have brought
    * the operation yet, or this node may still have an earlier one with the same id.
    *
-   * @returns false if the caller has to reply from its own copy
+   * @returns `undefined` if the caller has to reply from its own copy
    */
-  async follow(req: IncomingMessage, res: ServerResponse, operationId: string): Promise<boolean> {
+  async follow({ req }: RouteRequest, operationId: string): Promise<Reply | undefined> {
     const root = this.#started.get(operationId);
-    if (root === undefined || req.method !== 'GET' || req.headers.via?.includes(VIA)) return false;
+    if (root === undefined || req.method !== 'GET' || req.headers.via?.includes(VIA)) return undefined;
     const answer = await this.#send(root, req, NO_BODY, READ_MS);
     if (typeof answer === 'string') this.#started.delete(operationId);
-    if (typeof answer === 'string' || answer.status !== 200) return false;
-    replyWith(res, answer);
-    return true;
+    return typeof answer === 'string' || answer.status !== 200 ? undefined : replyWith(answer);
   }
 
   /** Returns the listed addresses, with the live roots first. */
@@ -149,6 +148,6 @@ function headersOf({ headers }: PeerAnswer): RawHeaders {
   });
 }
 
-function replyWith(res: ServerResponse, answer: PeerAnswer): void {
-  reply(res, answer.status, answer.body, ['Content-Type', 'application/json', ...headersOf(answer)]);
+function replyWith(answer: PeerAnswer): Reply {
+  return { status: answer.status, headers: [...JSON_TYPE, ...headersOf(answer)], body: answer.body };
 }

@@ -1,11 +1,10 @@
 import type { ServerResponse } from 'node:http';
-import { CHANGE_PATH, DATA_PREFIX } from '../../contract/http-api.js';
-import type { Counter, Histogram, Metrics } from '../../ports/ports.js';
+import type { Counter, Histogram } from '../../ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { awakeMs } from '../../runtime/real-time.js';
-import { JOB_CALLS, type JobRoute, jobAt } from './job-calls.js';
-import { KEYS_PATH, LOCKS_PATH, MCP_PATH, QUEUES_PATH, READ_PATH, WATCH_PATH } from './paths.js';
-import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from './value-calls.js';
+import { JOB_CALLS, type JobRoute } from './job-calls.js';
+import { QUEUES_PATH } from './paths.js';
+import { VALUE_CALLS, type ValueCall } from './value-calls.js';
 
 const METRIC = 'repram_calls_total';
 const HELP = 'Client calls to this node, by call and outcome.';
@@ -67,31 +66,21 @@ const OUTCOME_AT: Int8Array = Int8Array.from({ length: 600 }, (_, status) => {
 const UNTIMED_OUTCOMES: readonly Outcome[] = ['redirected', 'invalid', 'denied', 'limited', 'error'];
 const IS_TIMED: readonly boolean[] = OUTCOME_NAMES.map((outcome) => !UNTIMED_OUTCOMES.includes(outcome));
 
-/** The calls that only exist over HTTP. */
-const HTTP_CALLS = {
-  keys: { kind: 'read' },
-  locks: { kind: 'read' },
-  read: { kind: 'read' },
-  change: { kind: 'change', each: true },
-  mcp: { kind: 'mcp' },
-} as const;
+/** A call that only exists over HTTP. Its route declares it. */
+export interface HttpCall {
+  /** The value of the label `call`. */
+  readonly name: string;
+  readonly kind: 'read' | 'change' | 'mcp';
+  /** Set if the call is a list, and each item is also counted as a call of its own. */
+  readonly each?: true;
+}
 
-type CountedCall = ValueCall | JobRoute | (typeof HTTP_CALLS)[keyof typeof HTTP_CALLS];
+export const MCP_CALL: HttpCall = { name: 'mcp', kind: 'mcp' };
 
-const CALLS: readonly (readonly [name: string, call: CountedCall])[] = [VALUE_CALLS, JOB_CALLS, HTTP_CALLS].flatMap(
-  (table) => Object.entries<CountedCall>(table),
-);
-
-const CALL_BY_PATH: ReadonlyMap<string, CountedCall> = new Map<string, CountedCall>([
-  [KEYS_PATH, HTTP_CALLS.keys],
-  [LOCKS_PATH, HTTP_CALLS.locks],
-  [READ_PATH, HTTP_CALLS.read],
-  [CHANGE_PATH, HTTP_CALLS.change],
-  [WATCH_PATH, VALUE_CALLS.watch],
-]);
+export type CountedCall = ValueCall | JobRoute | HttpCall;
 
 /** `watch` and `turn` exist to wait, and `mcp` counts only rejections. */
-const NEVER_TIMED: readonly CountedCall[] = [VALUE_CALLS.watch, JOB_CALLS.turn, HTTP_CALLS.mcp];
+const NEVER_TIMED: readonly CountedCall[] = [VALUE_CALLS.watch, JOB_CALLS.turn, MCP_CALL];
 
 interface CallSeries {
   readonly outcomes: readonly Counter[];
@@ -104,11 +93,19 @@ interface CallSeries {
  * new series. `startedMs` comes from `awakeMs`, or is `UNTIMED`.
  */
 export class CallCounts {
+  readonly #metrics: PrometheusMetrics;
+  readonly #calls: readonly (readonly [name: string, call: CountedCall])[];
   readonly #byCall = new Map<CountedCall | undefined, CallSeries>();
   readonly #byCode: CallSeries[] = [];
 
-  constructor(metrics: Metrics) {
-    for (const [name, call] of CALLS) {
+  constructor(metrics: PrometheusMetrics, httpCalls: readonly HttpCall[]) {
+    this.#metrics = metrics;
+    this.#calls = [
+      ...Object.entries(VALUE_CALLS),
+      ...Object.entries(JOB_CALLS),
+      ...httpCalls.map((call) => [call.name, call] as const),
+    ];
+    for (const [name, call] of this.#calls) {
       const outcomes = OUTCOME_NAMES.map((outcome) => metrics.counter(METRIC, HELP, { call: name, outcome }));
       const seconds = NEVER_TIMED.includes(call)
         ? undefined
@@ -128,19 +125,33 @@ export class CallCounts {
     add(this.#byCode[code], status, startedMs, outcome);
   }
 
-  /** Ignores requests that aren't client calls. */
-  countRequest(method: string, path: string, res: ServerResponse, arrivedMs: number): void {
+  countRequest(call: CountedCall | undefined, method: string, res: ServerResponse, arrivedMs: number): void {
     const startedMs = waited.has(res) ? UNTIMED : arrivedMs;
     const status = res.headersSent ? res.statusCode : NO_RESPONSE;
     const outcome = res.headersSent ? explicitOutcomes.get(res) : undefined;
-    if (path.startsWith(DATA_PREFIX)) this.count(CALL_BY_METHOD.get(method), status, startedMs, outcome);
-    else if (path !== MCP_PATH) this.count(CALL_BY_PATH.get(path) ?? jobAt(path).call, status, startedMs, outcome);
+    if (call !== MCP_CALL) this.count(call, status, startedMs, outcome);
     else if (method === 'POST' && status >= 300) this.countMcpRejection(status);
   }
 
   /** A tool that runs is counted through the calls that it makes. */
   countMcpRejection(status: number): void {
-    this.count(HTTP_CALLS.mcp, status, UNTIMED);
+    this.count(MCP_CALL, status, UNTIMED);
+  }
+
+  /** Sums up the calls for the status page. */
+  totals(): Record<Group | 'failed' | 'full', number> {
+    const totals = { reads: 0, writes: 0, counters: 0, queues: 0, failed: 0, full: 0 };
+    for (const [name, call] of this.#calls) {
+      // A tool's calls and a list's tasks and keys are counted under their own names.
+      if (call.kind === 'mcp' || 'each' in call) continue;
+      for (const outcome of OUTCOME_NAMES) {
+        const count = this.#metrics.valueOf(METRIC, { call: name, outcome });
+        totals[groupOf(call)] += count;
+        if (OUTCOMES[outcome].some((status) => status >= 500)) totals.failed += count;
+        if (outcome === 'full') totals.full += count;
+      }
+    }
+    return totals;
   }
 }
 
@@ -156,19 +167,4 @@ type Group = 'reads' | 'writes' | 'counters' | 'queues';
 function groupOf(call: CountedCall): Group {
   if (call.kind === 'job' && call !== JOB_CALLS.turn) return call.path.startsWith(QUEUES_PATH) ? 'queues' : 'counters';
   return call.kind === 'change' ? 'writes' : 'reads';
-}
-
-/** Sums up the calls for the status page. */
-export function callTotals(metrics: PrometheusMetrics): Record<Group | 'failed' | 'full', number> {
-  const totals = { reads: 0, writes: 0, counters: 0, queues: 0, failed: 0, full: 0 };
-  // A tool's calls and a list's tasks and keys are counted under their own names.
-  for (const [name, call] of CALLS.filter(([, each]) => each.kind !== 'mcp' && !('each' in each))) {
-    for (const outcome of OUTCOME_NAMES) {
-      const count = metrics.valueOf(METRIC, { call: name, outcome });
-      totals[groupOf(call)] += count;
-      if (OUTCOMES[outcome].some((status) => status >= 500)) totals.failed += count;
-      if (outcome === 'full') totals.full += count;
-    }
-  }
-  return totals;
 }

@@ -1,34 +1,14 @@
 import { timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { NodeConfig } from '../../config/node-config.js';
 import { Scope } from '../../config/scope.js';
-import { DATA_PREFIX, HEALTH_PATH } from '../../contract/http-api.js';
-import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../../network/envelope/paths.js';
+import { TOPOLOGY_PATH } from '../../network/envelope/paths.js';
 import { type AccessRefusal, shownToken, unauthorized } from '../../network/http/admin-access.js';
 import type { ClientTokens, Permission, TokenHolder } from '../../network/http/client-tokens.js';
 import { onceClosed } from '../../network/http/connections.js';
-import { isRead, replyText } from '../../network/http/replies.js';
+import { replyText } from '../../network/http/replies.js';
 import { quoted } from '../../runtime/text.js';
-import { MCP_PATH, METRICS_PATH, PAGE_PATH, READ_PATH } from './paths.js';
-import { CALL_BY_METHOD, type ValueCall } from './value-calls.js';
-
-/**
- * Paths that need no token because they reveal nothing about the cluster. These are the health check, the status page
- * without its data, and the peer WebSocket paths, which only answer "upgrade required".
- */
-const OPEN_PATHS = [HEALTH_PATH, PAGE_PATH, TREE_PATH, MUX_PATH];
-
-/** Returns the paths that clients may request without a token. */
-export function openPathsOf({ protectMetrics = false }: Pick<NodeConfig, 'protectMetrics'>): ReadonlySet<string> {
-  return new Set([...OPEN_PATHS, ...(protectMetrics ? [] : [METRICS_PATH])]);
-}
-
-function permissionFor(req: IncomingMessage, path: string): Permission {
-  if (path.startsWith(DATA_PREFIX)) return CALL_BY_METHOD.get(req.method ?? '')?.permission ?? 'write';
-  // Any MCP request needs read access. The MCP server checks write access for each tool call.
-  return isRead(req) || path === READ_PATH || path === MCP_PATH ? 'read' : 'write';
-}
+import type { ValueCall } from './value-calls.js';
 
 /** Stands for every client if no token is needed. */
 const ANYONE: TokenHolder = { name: 'anyone', may: 'write', scope: Scope.ALL };
@@ -39,7 +19,6 @@ const NOBODY: TokenHolder = { name: 'nobody', may: 'ask', scope: new Scope({ key
 export class ClientAccess {
   readonly #onChange: () => void;
   readonly #tokens: ClientTokens;
-  readonly #openPaths: ReadonlySet<string>;
   #revision = 0;
   /**
    * Open responses, or their connections in the fast lane, and the token each was authorized with. Bounded by the number
@@ -50,14 +29,9 @@ export class ClientAccess {
   #proven = new WeakMap<Socket, { readonly token: Uint8Array; readonly holder: TokenHolder }>();
 
   /** @param onChange called after the set of valid tokens has changed */
-  constructor(
-    tokens: ClientTokens,
-    config: Pick<NodeConfig, 'protectMetrics'>,
-    onChange: () => void = () => undefined,
-  ) {
+  constructor(tokens: ClientTokens, onChange: () => void = () => undefined) {
     this.#onChange = onChange;
     this.#tokens = tokens;
-    this.#openPaths = openPathsOf(config);
     tokens.onChange = () => this.#endWithdrawn();
   }
 
@@ -71,10 +45,10 @@ export class ClientAccess {
    * Returns the token's scope if it has the permission. Otherwise sends the error response. The route checks the name
    * once it has decoded it, so a name outside the scope never counts as a guessed token.
    */
-  admit(req: IncomingMessage, res: ServerResponse, path: string): Scope | undefined {
-    if (!this.#tokens.areNeeded || this.#openPaths.has(path)) return Scope.ALL;
+  admit(req: IncomingMessage, res: ServerResponse, path: string, permission: Permission): Scope | undefined {
+    if (!this.#tokens.areNeeded) return Scope.ALL;
     const token = shownToken(req);
-    const refusal = this.whyNotPermitted(token, permissionFor(req, path), path, req.socket);
+    const refusal = this.whyNotPermitted(token, permission, path, req.socket);
     if (refusal !== undefined) {
       replyText(res, refusal.status, refusal.text, refusal.headers);
       return undefined;

@@ -21,7 +21,6 @@ import type { TaskName } from '../../jobs/tasks/task.js';
 import type { Taken } from '../../jobs/waiting/takes.js';
 import type { Permission } from '../../network/http/client-tokens.js';
 import { REUSED_TEXT } from '../../network/http/conditions.js';
-import { percentDecode } from '../../network/http/request-target.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { type RequestId, requestIdText } from '../../wire/request-id.js';
 import {
@@ -478,10 +477,3 @@ export const JOB_BY_CODE: ReadonlyMap<number, JobRoute> = new Map(
 export const JOB_BY_PATH: ReadonlyMap<string, JobRoute> = new Map(
   Object.values(JOB_CALLS).map((call) => [call.path, call]),
 );
-
-/** Finds the call for a request's path, and the queue that the path names. */
-export function jobAt(path: string): { readonly call: JobRoute | undefined; readonly subject?: string } {
-  if (!path.startsWith(QUEUE_PREFIX)) return { call: JOB_BY_PATH.get(path) };
-  const [name = '', ...rest] = path.slice(QUEUE_PREFIX.length).split('/');
-  return { call: JOB_BY_PATH.get([`${QUEUE_PREFIX}{queue}`, ...rest].join('/')), subject: percentDecode(name) ?? name };
-}

@@ -1,5 +1,6 @@
-import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../contract/http-api.js';
+import { DATA_PREFIX } from '../../contract/http-api.js';
 
+export const VALUE_PATH: string = `${DATA_PREFIX}{key}`;
 export const LIVE_PATH = '/livez';
 export const METRICS_PATH = '/v1/metrics';
 export const STATUS_PATH = '/v1/status';
@@ -16,30 +17,3 @@ export const QUEUES_PATH = '/v1/queues';
 export const QUEUE_PREFIX = '/v1/queues/';
 export const PAGE_PATH = '/';
 export const OVERVIEW_PATH = '/v1/overview';
-
-/** Liveness and readiness probes. They bypass the rate limit and are still served during a drain. */
-export const PROBES: ReadonlySet<string> = new Set([LIVE_PATH, READY_PATH]);
-
-/**
- * Aliases for the paths that load balancers, Prometheus and some MCP clients request by default. Each alias has the
- * same access rules as the path it maps to.
- */
-export const MEANT: ReadonlyMap<string, string> = new Map([
-  ['/metrics', METRICS_PATH],
-  [PAGE_PATH, READY_PATH],
-  [`${MCP_PATH}/`, MCP_PATH],
-]);
-
-/** Returns true for the paths of counters, queues and turns. */
-export function isJobPath(path: string): boolean {
-  return path === INCREMENT_PATH || path === TURN_PATH || path === QUEUES_PATH || path.startsWith(QUEUE_PREFIX);
-}
-
-/** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */
-export function isSharedPath(path: string): boolean {
-  return (
-    path.startsWith(DATA_PREFIX) ||
-    isJobPath(path) ||
-    [KEYS_PATH, LOCKS_PATH, READ_PATH, CHANGE_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
-  );
-}

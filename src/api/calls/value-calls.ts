@@ -48,6 +48,7 @@ export interface ReadCall extends Call {
   readonly kind: 'read';
   readonly names: 'key';
   readonly method: 'GET' | 'HEAD';
+  readonly permission: 'read';
   readonly sendsValue: boolean;
 }
 

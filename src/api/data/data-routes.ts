@@ -1,9 +1,7 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type Entry, NO_BYTES } from '../../basics/entry.js';
-import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { ownedText } from '../../basics/text.js';
-import type { Scope } from '../../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import {
   CREATED_AT_HEADER,
@@ -25,7 +23,6 @@ import {
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import type { UnreadAnswers } from '../../network/http/answers.js';
 import { mayFailOverIn } from '../../network/http/attempts.js';
-import type { BodyFault } from '../../network/http/bodies.js';
 import {
   type ChangeAnswer,
   conditionOf,
@@ -38,31 +35,21 @@ import { type Deadline, timeHeaders } from '../../network/http/deadlines.js';
 import type { OnAnswer, PlainHandler } from '../../network/http/fast-lane.js';
 import { type PlainRequest, TTL_FIELD } from '../../network/http/plain-requests.js';
 import {
-  BASE_HEADERS,
   CUT_OFF,
   codeHeader,
-  corsHeaders,
   type HttpReply,
   logFailure,
   markCutOff,
   type RawHeaders,
-  redirect,
-  reply,
-  replyMethodNotAllowed,
-  replyRefusal,
-  replyRemoved,
-  replyText,
+  type Reply,
+  redirectReply,
+  refusalReply,
+  type StreamedReply,
+  textReply,
   UTF8_TEXT,
 } from '../../network/http/replies.js';
 import { networkOf } from '../../network/http/request-admission.js';
-import {
-  encodedValuesIn,
-  flagIn,
-  parameterIn,
-  parseTarget,
-  percentDecode,
-  type RequestTarget,
-} from '../../network/http/request-target.js';
+import { encodedValuesIn, flagIn, parameterIn, parseTarget, percentDecode } from '../../network/http/request-target.js';
 import type { Log } from '../../ports/ports.js';
 import type { ReadOutcome } from '../../replication/read-outcome.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
@@ -76,6 +63,7 @@ import { countAs, countAsWait, UNTIMED } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
 import { attemptOf, requestIdIn } from '../calls/repeats.js';
+import type { LaterReply, RouteRequest } from '../calls/route-request.js';
 import { type Checked, readTtl } from '../calls/ttls.js';
 import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
 import { NO_VALUE } from '../calls/value-changes.js';
@@ -93,7 +81,6 @@ import type { Core } from '../parts/core.js';
 import { waitCurrent } from './current-wait.js';
 import type { RouteParts } from './route-parts.js';
 
-const ALLOW: string = [...CALL_BY_METHOD.keys(), 'OPTIONS'].join(', ');
 export const WAIT_FORM: string = `whole seconds from 0 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
 /** Read consistency levels. The first is the default. */
 export const CONSISTENCIES = ['one', 'quorum'] as const;
@@ -107,10 +94,7 @@ const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: codeHeader('no_value'), body: NO_BYTES };
 
-/**
- * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
- * `answerTo` and `replyTo` through `PlainRoutes`.
- */
+/** Serves `VALUE_CALLS` at `/v1/data/{key}`. The fast lane shares `answerTo` and `replyTo` through `PlainRoutes`. */
 export class DataRoutes {
   readonly #parts: RouteParts;
   readonly #core: Core;
@@ -162,145 +146,126 @@ export class DataRoutes {
     return ['ETag', tag, CREATED_AT_HEADER, created, ORIGINAL_TTL_HEADER, ttl, REMAINING_TTL_HEADER, remaining];
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget, scope: Scope): Promise<void> {
-    const key = valid(keyOf(res, target));
-    const call = CALL_BY_METHOD.get(req.method ?? '');
-    if (call === undefined) return replyMethodNotAllowed(res, ALLOW);
-    checkScope(scope, call, key);
-    if (call.kind === 'read') {
-      if (target.query !== '') return this.#readWithQuery(req, res, key, target);
-      return this.#read(req, res, key);
-    }
+  handle(call: ReadCall | ChangeCall, request: RouteRequest): LaterReply {
+    const { req, query, subject: key } = request;
+    checkScope(request.scope, call, key);
+    if (call.kind === 'read') return query === '' ? this.#read(request) : this.#readWithQuery(request);
     const refusal = refusalOfChange(req.headers);
-    if (refusal !== undefined) return replyRefusal(res, refusal.code, refusal.text);
+    if (refusal !== undefined) return refusalReply(refusal.code, refusal.text);
     const asked = valid(conditionOf(req.headers));
-    const change = valid(parseChange(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), asked));
-    return this.#parts.writes.during(() => this.#change(req, res, key, change, target.query));
+    const change = valid(parseChange(call, this.#core.ttl, query, String(req.headers[TTL_FIELD] ?? ''), asked));
+    return this.#parts.writes.during(() => this.#change(request, change));
   }
 
-  async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
-    const read = valid(parseRead(target.query));
+  #readWithQuery(request: RouteRequest): LaterReply {
+    const read = valid(parseRead(request.query));
     const { isCurrent, wait } = read;
     const isQuorum = needsQuorum(read, this.#core);
-    if (wait === undefined)
-      return isQuorum
-        ? this.#answerWith(req, res, await this.#core.cluster.calls.read(key))
-        : this.#read(req, res, key);
+    if (wait === undefined) return isQuorum ? this.#readQuorum(request) : this.#read(request);
     const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
     if (seconds > MAX_WAIT_SECONDS) throw new RefusedRequest(`Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
-    if (!isQuorum) return this.#readLater(res, key, seconds, target);
-    if (isCurrent) return this.#waitCurrent(res, key, seconds, target);
+    if (!isQuorum) return this.#readLater(request, seconds);
+    if (isCurrent) return this.#waitCurrent(request, seconds);
     throw new RefusedRequest('Invalid wait: cannot be combined with consistency=quorum; use current=true');
   }
 
-  #read(req: IncomingMessage, res: ServerResponse, key: string): void | Promise<void> {
+  #read(request: RouteRequest): LaterReply {
     const { store, cluster } = this.#core;
+    const key = request.subject;
     const entry = store.get(key);
-    if (cluster.calls.lookups.trusts(key, entry)) return this.#answer(req, res, entry);
-    return cluster.calls.lookups.find(key).then((outcome) => this.#answerWith(req, res, outcome));
+    if (cluster.calls.lookups.trusts(key, entry)) return this.#replyWithEntry(request, entry, 'store');
+    return cluster.calls.lookups.find(key).then((outcome) => this.#replyWithOutcome(request, outcome));
   }
 
-  #answerWith(req: IncomingMessage, res: ServerResponse, outcome: AnyRead): void {
-    markCutOff(res, this.#core.tree.sendsClientsAway);
-    if (outcome.kind === 'found') return this.#answer(req, res, outcome.entry, this.#isStored(outcome.entry));
-    if (outcome.kind === 'absent') return this.#answer(req, res, undefined);
-    replyUnavailable(res, failedRead(outcome));
+  async #readQuorum(request: RouteRequest): Promise<Reply> {
+    return this.#replyWithOutcome(request, await this.#core.cluster.calls.read(request.subject));
   }
 
   /**
    * Long poll. Responds when the key has a value that is new to the client, the client's value is deleted, or the wait
    * times out.
    */
-  async #readLater(res: ServerResponse, key: string, seconds: number, target: RequestTarget): Promise<void> {
-    const { req } = res;
+  async #readLater(request: RouteRequest, seconds: number): Promise<Reply> {
+    const { req, res, subject: key } = request;
+    const { admission, memberList, waits } = this.#parts;
     const { cluster, tree } = this.#core;
-    const wantsCutOff = valid(flagIn(target.query, 'failover'));
+    const wantsCutOff = valid(flagIn(request.query, 'failover'));
     let lacked: Entry | undefined;
-    if (seconds > 0 && !isNews(req, this.#parts.waits.currentEntry(key))) {
-      const address = this.#parts.admission.addressOf(req);
-      const refusal = this.#parts.waits.whyCannotWait(address);
-      if (refusal !== undefined) return replyUnavailable(res, busy(refusal));
+    if (seconds > 0 && !isNews(req, waits.currentEntry(key))) {
+      const address = admission.addressOf(req);
+      const refusal = waits.whyCannotWait(address);
+      if (refusal !== undefined) return unavailableReply(busy(refusal));
       const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff };
       countAsWait(res);
-      lacked = await this.#parts.waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
+      lacked = await waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
       markCutOff(res, tree.sendsClientsAway);
-      this.#parts.memberList.tell(req, res);
+      memberList.tell(req, res);
     }
-    if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
-    if (!isNews(req, valueIn(this.#parts.waits.currentEntry(key))) && this.#sendsAway(res, target)) return;
-    return this.#answerWith(req, res, await cluster.calls.lookups.findCurrent(key));
+    if (lacked !== undefined) return this.#replyWithEntry(request, valueIn(lacked), 'copy');
+    const departure = isNews(req, valueIn(waits.currentEntry(key))) ? undefined : this.#departureReply(request);
+    return departure ?? this.#replyWithOutcome(request, await cluster.calls.lookups.findCurrent(key));
   }
 
-  async #waitCurrent(res: ServerResponse, key: string, seconds: number, target: RequestTarget): Promise<void> {
-    const { req } = res;
+  async #waitCurrent(request: RouteRequest, seconds: number): Promise<Reply> {
+    const { req, res, subject: key } = request;
+    const { admission, memberList, waits } = this.#parts;
     if (seconds > 0) countAsWait(res);
-    const outcome = await waitCurrent(this.#core, this.#parts.waits, {
+    const outcome = await waitCurrent(this.#core, waits, {
       key,
-      address: this.#parts.admission.addressOf(req),
+      address: admission.addressOf(req),
       known: req.headers['if-none-match'],
       ms: seconds * 1000,
       onGone: (end) => onceGone(res, end),
     });
-    this.#parts.memberList.tell(req, res);
+    memberList.tell(req, res);
     const isFound = outcome.kind === 'found' && isNews(req, outcome.entry);
-    if (isFound || !this.#sendsAway(res, target)) this.#answerWith(req, res, outcome);
+    const departure = isFound ? undefined : this.#departureReply(request);
+    return departure ?? this.#replyWithOutcome(request, outcome);
   }
 
-  /** If this node is leaving, tells the client to wait elsewhere, and returns true. */
-  #sendsAway(res: ServerResponse, target: RequestTarget): boolean {
+  /** If this node is leaving, returns a reply that tells the client to wait elsewhere. */
+  #departureReply(request: RouteRequest): Reply | undefined {
     const { now } = this.#core.state;
+    if (now.successor !== undefined) return redirectReply(request.req, now.successor, request);
     const departure = departureOf(now);
-    if (now.successor !== undefined) redirect(res, now.successor, target);
-    else if (departure !== undefined) replyUnavailable(res, departure, now.isDraining ? CLOSE : []);
-    return now.successor !== undefined || departure !== undefined;
+    return departure && unavailableReply(departure, now.isDraining ? CLOSE : []);
   }
 
-  /**
-   * Returns true if the bytes are the local store's own memory. A quorum read or a lookup may return another
-   * replica's value instead.
-   */
-  #isStored({ key, bytes }: Entry): boolean {
-    return this.#core.store.get(key)?.bytes.buffer === bytes.buffer;
+  #replyWithOutcome(request: RouteRequest, outcome: AnyRead): Reply {
+    markCutOff(request.res, this.#core.tree.sendsClientsAway);
+    if (outcome.kind === 'found') return this.#replyWithEntry(request, outcome.entry, 'lookup');
+    return outcome.kind === 'absent' ? ABSENT : unavailableReply(failedRead(outcome));
   }
 
-  #answer(req: IncomingMessage, res: ServerResponse, entry: Entry | undefined, isStored = true): void {
-    if (res.headersSent || res.destroyed) return;
-    if (entry === undefined) return reply(res, 404, NO_BYTES, ABSENT.headers);
+  /** @param source where the bytes come from. A lookup may return the store's own memory, or another replica's value. */
+  #replyWithEntry({ req, res }: RouteRequest, entry: Entry | undefined, source: 'store' | 'copy' | 'lookup'): Reply {
+    if (entry === undefined) return ABSENT;
     const tag = entityTag(entry);
-    const facts = this.#headersOf(entry, tag);
-    if (!valid(isMatched(req.headers['if-match'], tag))) return replyText(res, 412, unmetText({ tag }), facts);
-    const headers = [...BASE_HEADERS, ...facts];
-    const { origin } = req.headers;
-    if (origin !== undefined) headers.push(...corsHeaders(origin));
-    if (!isNews(req, entry)) return void res.writeHead(304, headers).end();
+    const headers = this.#headersOf(entry, tag);
+    if (!valid(isMatched(req.headers['if-match'], tag))) return textReply(412, unmetText({ tag }), headers);
+    if (!isNews(req, entry)) return notModified(headers);
     const size = String(entry.bytes.byteLength);
     headers.push('Content-Type', VALUE_TYPE, 'Content-Length', size);
     // A proxy that compresses drops Content-Length, and browsers can't ask it not to.
     if (req.method === 'HEAD') headers.push(SIZE_HEADER, size);
-    res.writeHead(200, headers);
-    if (req.method === 'HEAD') res.end();
-    else this.#parts.answers.endWithValue(res, entry.bytes, isStored);
+    const writeBody = (): void => {
+      const isStored = source === 'store' || (source === 'lookup' && this.#isStored(entry));
+      this.#parts.answers.endWithValue(res, entry.bytes, isStored);
+    };
+    return { status: 200, headers, writeBody };
   }
 
-  async #change(
-    req: IncomingMessage,
-    res: ServerResponse,
-    key: string,
-    { call, ttl, condition, isForced }: ParsedChange,
-    query: string,
-  ): Promise<void> {
+  #isStored({ key, bytes }: Entry): boolean {
+    return this.#core.store.get(key)?.bytes.buffer === bytes.buffer;
+  }
+
+  async #change(request: RouteRequest, { call, ttl, condition, isForced }: ParsedChange): Promise<Reply> {
+    const { req, res, query, subject: key } = request;
     const attempt = { ...attemptOf(req.headers, query), mayFailOver: mayFailOverIn(query) };
     const address = this.#parts.admission.addressOf(req);
-    let value = NO_VALUE;
-    if (call.takesValue) {
-      const body = await this.#parts.bodies.read(req, MAX_VALUE_BYTES, 'clients');
-      if (!body.ok) return replyToBadBody(res, body.reason, MAX_VALUE_BYTES);
-      // The node may have been removed while the body was arriving. It is then already handing its data over.
-      if (this.#core.state.now.removal !== undefined) return replyRemoved(res);
-      value = body.bytes;
-    }
+    const value = call.takesValue ? await request.body() : NO_VALUE;
     const asked = { call, key, value, ttl, condition, isForced, attempt, address };
-    const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
+    const reply = await new Promise<HttpReply>((resolve, reject) => {
       this.#parts.changes.start(asked, undefined, (answer, written) => {
         if (answer.status === 500) return reject(answer.error);
         if (answer.outcome !== undefined) countAs(res, answer.outcome);
@@ -309,16 +274,16 @@ export class DataRoutes {
     });
     // A write may have waited for its quorum until the node found that it is cut off.
     if (call.takesValue) markCutOff(res, this.#core.tree.sendsClientsAway);
-    reply(res, status, body, headers);
+    return reply;
   }
 }
 
-/** Reads the key from the path. If the path has none, reads it from `?key=` and says so in the response's headers. */
-function keyOf(res: ServerResponse, { path, query }: RequestTarget): Parsed<string> {
-  const inQuery = path === DATA_PREFIX ? encodedValuesIn(query, 'key') : [];
+/** Decodes the key in the path. If the path has none, reads it from `?key=` and says so in the response's headers. */
+export function parseKey(inPath: string, { res, query }: RouteRequest): Parsed<string> {
+  const inQuery = inPath === '' ? encodedValuesIn(query, 'key') : [];
   if (inQuery.length > 0) res.setHeader(...KEY_IN_QUERY);
   if (inQuery.length > 1) return refuse('Invalid key: must be given only once');
-  const key = percentDecode(inQuery[0] ?? path.slice(DATA_PREFIX.length));
+  const key = percentDecode(inQuery[0] ?? inPath);
   if (key === undefined) return refuse('Invalid key: must be percent-encoded UTF-8');
   return isClientKey(key) ? accept(key) : refuse(INVALID_KEY);
 }
@@ -328,17 +293,13 @@ function isNews(req: IncomingMessage, entry: Entry | undefined): boolean {
   return hasNews(req.headers['if-none-match'], entry);
 }
 
-function replyUnavailable(res: ServerResponse, why: Unavailable, more: RawHeaders = []): void {
-  replyText(res, 503, why.text, ['Retry-After', String(why.retryAfter), ...more]);
+/** A 304 has no Content-Length, because that would describe the value. */
+function notModified(headers: RawHeaders): StreamedReply {
+  return { status: 304, headers, writeBody: (res) => void res.end() };
 }
 
-/** Sends the error response for a rejected body. */
-export function replyToBadBody(res: ServerResponse, reason: BodyFault, maxBytes: number): void {
-  if (reason === 'too-large') replyText(res, 413, `Body too large: the limit is ${maxBytes} bytes`);
-  if (reason === 'encoded')
-    replyText(res, 415, 'Content-Encoding is not supported: send the body without it', ['Accept-Encoding', 'identity']);
-  if (reason === 'busy') replyText(res, 503, 'Too many concurrent uploads', ['Retry-After', '1']);
-  if (reason === 'slow') replyText(res, 408, 'Request body arrived too slowly', CLOSE);
+function unavailableReply(why: Unavailable, more: RawHeaders = []): Reply {
+  return textReply(503, why.text, ['Retry-After', String(why.retryAfter), ...more]);
 }
 
 interface ParsedRead {

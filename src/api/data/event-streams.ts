@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { UnreadAnswers } from '../../network/http/answers.js';
 import { onceClosed, onceHalfClosed } from '../../network/http/connections.js';
 import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from '../../network/http/forwarding.js';
-import { BASE_HEADERS, corsHeaders, HEARTBEAT, replyText, STREAM_HEADERS } from '../../network/http/replies.js';
+import { HEARTBEAT, type Reply, STREAM_HEADERS, textReply } from '../../network/http/replies.js';
 import { clientAddress } from '../../network/http/request-admission.js';
 import { parameterIn } from '../../network/http/request-target.js';
 import type { Ports } from '../../ports/ports.js';
@@ -76,17 +76,19 @@ export class EventStreams<Filter> {
     this.#mostPerAddress = mostPerAddress;
   }
 
-  /** Opens a stream, or responds with 503 if too many are open. `opening` returns the stream's first bytes. */
-  serve(req: IncomingMessage, res: ServerResponse, filter: Filter, opening: () => Buffer): void {
+  /** Returns a reply that opens a stream, or a 503 if too many are open. `opening` returns the stream's first bytes. */
+  serve(req: IncomingMessage, filter: Filter, opening: () => Buffer): Reply {
     const address = clientAddress(req, this.#proxies);
     const refusal = this.#whyTooMany(address);
     if (refusal !== undefined) {
       this.#refused.inc();
-      return replyText(res, 503, refusal, RETRY);
+      return textReply(503, refusal, RETRY);
     }
-    res.writeHead(200, [...BASE_HEADERS, ...STREAM_HEADERS, ...corsHeaders(req.headers.origin)]);
-    if (req.method === 'HEAD') return void res.end();
-    const stream = new EventStream(res, this.#unread, opening(), () => this.#dropped.inc());
+    return { status: 200, headers: STREAM_HEADERS, writeBody: (res) => this.#open(res, address, filter, opening()) };
+  }
+
+  #open(res: ServerResponse, address: string, filter: Filter, firstBytes: Buffer): void {
+    const stream = new EventStream(res, this.#unread, firstBytes, () => this.#dropped.inc());
     this.#streams.set(stream, { address, filter });
     this.#heartbeat.start();
     // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.

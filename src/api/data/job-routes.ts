@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import type { Scope } from '../../config/scope.js';
 import type { RefusalCode } from '../../contract/error-codes.js';
@@ -13,23 +13,24 @@ import { LOCK_TEXT } from '../../network/http/conditions.js';
 import { onceGone } from '../../network/http/connections.js';
 import { DEADLINE_FIELD, isMissed, timeHeaders } from '../../network/http/deadlines.js';
 import { TTL_FIELD } from '../../network/http/plain-requests.js';
-import { codeHeader, markCutOff, reply, replyMethodNotAllowed, replyText } from '../../network/http/replies.js';
-import { countMalformed, type RequestTarget } from '../../network/http/request-target.js';
+import { codeHeader, JSON_TYPE, markCutOff, type Reply, textReply } from '../../network/http/replies.js';
+import { countMalformed } from '../../network/http/request-target.js';
 import type { Metrics } from '../../ports/ports.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { accept } from '../../runtime/text.js';
 import { type RequestId, readRequestId } from '../../wire/request-id.js';
 import { countAsWait } from '../calls/call-counts.js';
 import { failure, type JobAnswer, refusal } from '../calls/job-answers.js';
-import { JOB_BY_PATH, type JobContext, type JobRoute, jobAt, type SingleRoute } from '../calls/job-calls.js';
+import type { JobContext, JobRoute, SingleRoute } from '../calls/job-calls.js';
 import { type Arguments, parseArguments } from '../calls/job-parameters.js';
 import { runMany } from '../calls/many-tasks.js';
+import { QUEUE_PREFIX } from '../calls/paths.js';
 import { idInList } from '../calls/queue-ids.js';
 import { valid } from '../calls/refusals.js';
 import { requestIdOf } from '../calls/repeats.js';
+import type { RouteRequest } from '../calls/route-request.js';
 import { type Checked, readTtl } from '../calls/ttls.js';
 import type { Core } from '../parts/core.js';
-import { replyToBadBody } from './data-routes.js';
 import type { RouteParts } from './route-parts.js';
 
 /** A call on a counter or a queue, from HTTP or a session. */
@@ -72,22 +73,17 @@ export class JobRoutes {
     this.#malformed = countMalformed(metrics);
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget, scope: Scope): Promise<void> {
-    const { call, subject } = jobAt(path);
-    if (call === undefined)
-      return replyText(res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
-    const methods = call.method === 'GET' ? ['GET', 'HEAD'] : [call.method];
-    if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(res, [...methods, 'OPTIONS'].join(', '));
-    const sent = await this.#parts.bodies.read(req, MAX_TASK_BYTES, 'clients');
-    if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(res, sent.reason, MAX_TASK_BYTES);
+  async handle(call: JobRoute, incoming: RouteRequest): Promise<Reply> {
+    const { req, res, query, scope } = incoming;
+    const data = await incoming.bodyIfItFits();
     const attempt = valid(parseAttempt(req.headers[DEADLINE_FIELD], requestIdOf(req.headers, query)));
     const request: JobRequest = {
-      subject,
+      subject: call.path.startsWith(QUEUE_PREFIX) ? incoming.subject : undefined,
       scope,
       query,
       ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
       ...attempt,
-      data: sent.ok ? sent.bytes : undefined,
+      data,
       address: this.#parts.admission.addressOf(req),
       onGone: (end) => onceGone(res, end),
     };
@@ -96,17 +92,17 @@ export class JobRoutes {
       countAsWait(res);
       this.#parts.memberList.tell(req, res);
     }
-    this.#reply(res, request, answer);
+    return this.#replyWith(res, request, answer);
   }
 
-  #reply(res: ServerResponse, { deadline }: JobRequest, answer: JobAnswer): void {
+  #replyWith(res: ServerResponse, { deadline }: JobRequest, answer: JobAnswer): Reply {
     const { status, code, body, isJson, retryAfter } = answer;
     const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
     if (code !== undefined) headers.push(...codeHeader(code));
     if (deadline !== undefined) headers.push(...timeHeaders(this.#core));
     markCutOff(res, this.#core.tree.sendsClientsAway);
-    if (isJson) reply(res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
-    else replyText(res, status, body, headers);
+    if (isJson) return { status, headers: [...JSON_TYPE, ...headers], body: Buffer.from(body) };
+    return textReply(status, body, headers);
   }
 
   async answer(call: JobRoute, request: JobRequest): Promise<JobAnswer> {

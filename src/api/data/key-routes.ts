@@ -1,89 +1,78 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
-import type { Scope } from '../../config/scope.js';
 import { CURRENT_PARAMETER } from '../../contract/http-api.js';
-import type { BodyParts } from '../../network/http/answers.js';
-import {
-  BASE_HEADERS,
-  corsHeaders,
-  isRead,
-  type RawHeaders,
-  READ_METHODS,
-  replyMethodNotAllowed,
-} from '../../network/http/replies.js';
-import { flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
+import type { AnswerWriter, BodyParts } from '../../network/http/answers.js';
+import { JSON_TYPE, type Reply } from '../../network/http/replies.js';
+import { flagIn, parameterIn } from '../../network/http/request-target.js';
 import type { KeyQuery, Store } from '../../ports/store.js';
 import type { ListedKey } from '../../ports/uplink.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { factsOf } from '../../store/entry-facts.js';
 import type { EntryFacts } from '../../store/key-json.js';
 import { inlineEntry, valuesIn } from '../calls/inline-values.js';
-import { LOCKS_PATH } from '../calls/paths.js';
-import { checkScope, valid } from '../calls/refusals.js';
-import { entriesOf, type KeySource, pagesOf, replyUnsure, sourceOf } from './key-sources.js';
+import { valid } from '../calls/refusals.js';
+import type { LaterReply, RouteRequest } from '../calls/route-request.js';
+import { entriesOf, type KeySource, pagesOf, sourceOf, unsureReply } from './key-sources.js';
 import { lockList } from './lock-list.js';
 import type { RouteParts } from './route-parts.js';
 
-const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
+/** Handles `GET /v1/keys`. */
+export function listKeys({ core, answers }: RouteParts, request: RouteRequest): LaterReply {
+  const { wanted, prefixes, wantsDetails, maxBytes, isCurrent } = parseListing(request);
+  const { clock, store } = core;
+  const detailsOf = (entry: Entry): EntryFacts =>
+    maxBytes === undefined ? factsOf(entry, clock.nowMs()) : inlineEntry(entry, maxBytes, clock);
+  const itemOf = wantsDetails || maxBytes !== undefined ? detailsOf : undefined;
+  const source = sourceOf(core, isCurrent);
+  if (source !== undefined) return laterListReply(answers, fetchedList(source, prefixes, wanted, itemOf, maxBytes));
+  const storedItemOf = (key: string): object | undefined => {
+    const entry = store.get(key);
+    return entry && detailsOf(entry);
+  };
+  const list = keyList(keysUnder(store, prefixes), wanted, itemOf && storedItemOf, maxBytes);
+  return listReply(answers, list.next(), list);
+}
 
-/**
- * Handles `GET /v1/keys` and `GET /v1/locks`. It uses node:http directly because long lists need backpressure.
- */
-export class KeyRoutes {
-  readonly names = 'key-prefix';
-  readonly #parts: RouteParts;
+/** Handles `GET /v1/locks`. */
+export function listLocks({ core, answers }: RouteParts, request: RouteRequest): Promise<Reply> {
+  const { wanted, prefixes, isCurrent } = parseListing(request);
+  return laterListReply(answers, lockList(core, sourceOf(core, isCurrent), prefixes, wanted));
+}
 
-  constructor(parts: RouteParts) {
-    this.#parts = parts;
-  }
+interface Listing {
+  readonly wanted: Pick<KeyQuery, 'prefix' | 'cursor' | 'limit'>;
+  /** The parts of the wanted prefix that the token reaches. */
+  readonly prefixes: readonly string[];
+  readonly wantsDetails: boolean;
+  /** Set if the items include values. */
+  readonly maxBytes: number | undefined;
+  readonly isCurrent: boolean;
+}
 
-  handle(
-    req: IncomingMessage,
-    res: ServerResponse,
-    { path, query }: RequestTarget,
-    scope: Scope,
-  ): void | Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    const wantsDetails = valid(flagIn(query, 'details'));
-    const wanted = valid(keyQuery(query));
-    const maxBytes = valid(valuesIn(query));
-    const isCurrent = valid(flagIn(query, CURRENT_PARAMETER));
-    const { prefix = '' } = wanted;
-    checkScope(scope, this, prefix);
-    const prefixes = scope.within(this.names, prefix);
-    const itemOf =
-      wantsDetails || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
-    const source = sourceOf(this.#parts.core, isCurrent);
-    const parts =
-      path === LOCKS_PATH
-        ? lockList(this.#parts.core, source, prefixes, wanted)
-        : source && fetchedList(source, prefixes, wanted, itemOf, maxBytes);
-    if (parts !== undefined) {
-      return parts.next().then(
-        (first) => this.#send(req, res, first, parts),
-        (error: unknown) => replyUnsure(res, error),
-      );
-    }
-    const { store } = this.#parts.core;
-    const storedItemOf = (key: string): object | undefined => {
-      const entry = store.get(key);
-      return entry && itemOf?.(entry);
-    };
-    const list = keyList(keysUnder(store, prefixes), wanted, itemOf && storedItemOf, maxBytes);
-    this.#send(req, res, list.next(), list);
-  }
+/** Throws `RefusedRequest` if the query is invalid, or if the token reaches no key under its prefix. */
+function parseListing(request: RouteRequest): Listing {
+  const { query, scope } = request;
+  const wantsDetails = valid(flagIn(query, 'details'));
+  const wanted = valid(keyQuery(query));
+  const maxBytes = valid(valuesIn(query));
+  const isCurrent = valid(flagIn(query, CURRENT_PARAMETER));
+  const { prefix = '' } = wanted;
+  request.checkScope(prefix);
+  return { wanted, prefixes: scope.within('key-prefix', prefix), wantsDetails, maxBytes, isCurrent };
+}
 
-  #send(req: IncomingMessage, res: ServerResponse, first: IteratorResult<Buffer, Buffer>, rest: BodyParts): void {
-    const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
-    res.writeHead(200, [...HEADERS, ...length, ...corsHeaders(req.headers.origin)]);
-    if (req.method === 'HEAD') res.end();
-    else this.#parts.answers.endWithParts(res, first, rest);
-  }
+/** Long lists need backpressure, so the reply is written in parts. */
+function listReply(answers: AnswerWriter, first: IteratorResult<Buffer, Buffer>, rest: BodyParts): Reply {
+  const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
+  return {
+    status: 200,
+    headers: [...JSON_TYPE, ...length],
+    writeBody: (res) => answers.endWithParts(res, first, rest),
+  };
+}
 
-  #detailsOf(entry: Entry, maxValueBytes: number | undefined): EntryFacts {
-    const { clock } = this.#parts.core;
-    return maxValueBytes === undefined ? factsOf(entry, clock.nowMs()) : inlineEntry(entry, maxValueBytes, clock);
-  }
+/** Waits for the first part, because the status can't change once it is sent. */
+function laterListReply(answers: AnswerWriter, parts: AsyncGenerator<Buffer, Buffer, undefined>): Promise<Reply> {
+  return parts.next().then((first) => listReply(answers, first, parts), unsureReply);
 }
 
 /** Seeks to each prefix in turn, so other keys cost nothing and no cursor can reach them. */
@@ -104,7 +93,7 @@ function keysUnder(store: Pick<Store, 'keys'>, prefixes: readonly string[]): Pic
 }
 
 /** An empty `limit` is treated as absent, like an empty TTL. */
-function keyQuery(query: string): Parsed<Pick<KeyQuery, 'prefix' | 'cursor' | 'limit'>> {
+function keyQuery(query: string): Parsed<Listing['wanted']> {
   const search = new URLSearchParams(query);
   const prefix = search.get('prefix');
   const cursor = search.get('cursor');

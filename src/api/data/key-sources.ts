@@ -1,8 +1,7 @@
-import type { ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
 import { MAX_LISTED_KEYS } from '../../basics/limits.js';
 import type { Lookup, Unsure } from '../../cluster/calls/lookups.js';
-import { RETRY, replyText } from '../../network/http/replies.js';
+import { RETRY, type Reply, textReply } from '../../network/http/replies.js';
 import type { KeyQuery } from '../../ports/store.js';
 import type { ListedKey } from '../../ports/uplink.js';
 import type { PageQuery } from '../../replication/member-lookups.js';
@@ -56,10 +55,10 @@ export function sourceOf(
 /** Thrown if the source can't answer. */
 class UnsureError extends Error {}
 
-/** Responds with 503 to an `UnsureError`, and throws any other error again. */
-export function replyUnsure(res: ServerResponse, error: unknown): void {
+/** Returns a 503 for an `UnsureError`, and throws any other error again. */
+export function unsureReply(error: unknown): Reply {
   if (!(error instanceof UnsureError)) throw error;
-  replyText(res, 503, error.message, RETRY);
+  return textReply(503, error.message, RETRY);
 }
 
 /** Yields the entries of the keys in order and in batches, with `undefined` for a missing key. Throws `UnsureError`. */

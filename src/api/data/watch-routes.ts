@@ -1,15 +1,7 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { firstIndex } from '../../basics/search.js';
-import { type Scope, startsWithAny } from '../../config/scope.js';
-import {
-  formatEvent,
-  formatKeptEvent,
-  formatRetry,
-  isRead,
-  READ_METHODS,
-  replyMethodNotAllowed,
-} from '../../network/http/replies.js';
-import { flagIn, type RequestTarget } from '../../network/http/request-target.js';
+import { startsWithAny } from '../../config/scope.js';
+import { formatEvent, formatKeptEvent, formatRetry, type Reply } from '../../network/http/replies.js';
+import { flagIn } from '../../network/http/request-target.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { Ports, Timer } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
@@ -17,7 +9,8 @@ import { entityTag } from '../../store/entry-facts.js';
 import type { KeyChange } from '../../store/key-json.js';
 import { EncodedOnce } from '../../wire/encoded-once.js';
 import { type InlineValue, inlineValue, valuesIn } from '../calls/inline-values.js';
-import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
+import { RefusedRequest, valid } from '../calls/refusals.js';
+import type { RouteRequest } from '../calls/route-request.js';
 import type { GapEvent } from '../events/node-event.js';
 import type { Core } from '../parts/core.js';
 import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS, type StreamOptions } from './event-streams.js';
@@ -69,7 +62,6 @@ type WatchCore = Pick<Core, 'clock' | 'store' | 'state' | 'tree' | 'cluster'>;
  * events through `poll`. Changes are only recorded while clients are watching.
  */
 export class WatchRoutes {
-  readonly names = 'key-prefix';
   readonly #nodeId: string;
   readonly #core: WatchCore;
   /** Runs while clients are watching. */
@@ -125,18 +117,18 @@ export class WatchRoutes {
     this.#streams.limit(most, Math.ceil(most / 2));
   }
 
-  handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+  stream(request: RouteRequest): Reply {
+    const { req, query, scope } = request;
     const search = new URLSearchParams(query);
     const [prefix = '', ...others] = new Set(search.getAll('prefix'));
     if (others.length > 0) throw new RefusedRequest('Invalid prefix: only one prefix can be watched per request');
     const since = valid(positionOf(req, search));
     const wantsCutOff = valid(flagIn(query, 'failover'));
     const maxValueBytes = valid(valuesIn(query));
-    checkScope(scope, this, prefix);
-    const prefixes = scope.within(this.names, prefix);
+    request.checkScope(prefix);
+    const prefixes = scope.within('key-prefix', prefix);
     const reader = { prefixes, wantsCutOff, since: 0, maxValueBytes };
-    this.#streams.serve(req, res, reader, () => {
+    return this.#streams.serve(req, reader, () => {
       // A stream's ids are public, and may be used to resume any prefix.
       this.#changes.begin();
       const events = this.#missed(prefixes, since, maxValueBytes);
@@ -148,7 +140,7 @@ export class WatchRoutes {
   }
 
   /**
-   * The long-polling version of `handle`. Waits for changes after `since` to keys under `prefixes`. After `ms`
+   * The long-polling version of `stream`. Waits for changes after `since` to keys under `prefixes`. After `ms`
    * without a change, it resolves with only the current event id. It resolves with `undefined` if too many polls are
    * pending.
    *

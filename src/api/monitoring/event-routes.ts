@@ -1,10 +1,11 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { itemsOf } from '../../config/value-types.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
-import { formatEvent, formatRetry, isRead, READ_METHODS, replyMethodNotAllowed } from '../../network/http/replies.js';
+import { formatEvent, formatRetry, type Reply } from '../../network/http/replies.js';
 import type { Ports } from '../../ports/ports.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { valid } from '../calls/refusals.js';
+import type { RouteRequest } from '../calls/route-request.js';
 import { EventStreams, positionOf, RETRY_MS, type StreamOptions } from '../data/event-streams.js';
 import type { EventLog } from '../events/event-log.js';
 import { eventMember } from '../events/member-events.js';
@@ -23,10 +24,7 @@ export const MAX_EVENT_STREAMS = 64;
 /** Maximum number of concurrent streams from one address. */
 export const MAX_EVENT_STREAMS_PER_ADDRESS = 16;
 
-/**
- * Handles `GET /v1/events`, which streams this node's events as server-sent events. It uses node:http directly because
- * streams need backpressure.
- */
+/** Handles `GET /v1/events`, which streams this node's events as server-sent events. */
 export class EventRoutes {
   readonly #nodeId: string;
   readonly #members: Pick<MemberTable, 'live'>;
@@ -48,10 +46,9 @@ export class EventRoutes {
     events.subscribe((event) => this.#broadcast(event));
   }
 
-  handle(req: IncomingMessage, res: ServerResponse, query: string): void {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+  stream({ req, query }: Pick<RouteRequest, 'req' | 'query'>): Reply {
     const parsed = valid(eventQuery(req, query));
-    this.#streams.serve(req, res, parsed.kinds, () => this.#opening(parsed));
+    return this.#streams.serve(req, parsed.kinds, () => this.#opening(parsed));
   }
 
   /** Closes all streams so that clients reconnect to another node. */

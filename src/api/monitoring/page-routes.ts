@@ -1,32 +1,17 @@
 import { createHash } from 'node:crypto';
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Scope } from '../../config/scope.js';
-import {
-  BASE_HEADERS,
-  isRead,
-  pairsOf,
-  type RawHeaders,
-  READ_METHODS,
-  replyJson,
-  replyMethodNotAllowed,
-  replyRefusal,
-} from '../../network/http/replies.js';
-import type { RequestTarget } from '../../network/http/request-target.js';
-import { OVERVIEW_PATH, PAGE_PATH } from '../calls/paths.js';
+import type { IncomingMessage } from 'node:http';
+import { jsonReply, type Reply } from '../../network/http/replies.js';
+import { checkScope } from '../calls/refusals.js';
+import type { RouteRequest } from '../calls/route-request.js';
 import { Backlogs } from '../status/backlogs.js';
 import { ClusterOverview, type OverviewParts } from '../status/overview.js';
 import { queueDetails } from '../status/queue-details.js';
-
-interface PageAsset {
-  readonly bytes: Buffer;
-  readonly headers: RawHeaders;
-}
 
 /** Serves the cluster status page and its data. The page is loaded on first use. */
 export class PageRoutes {
   readonly #parts: OverviewParts;
   readonly #backlogs: Backlogs;
-  #page: Promise<PageAsset> | undefined;
+  #page: Promise<Reply> | undefined;
   readonly #overview: ClusterOverview;
 
   constructor(parts: OverviewParts) {
@@ -40,36 +25,17 @@ export class PageRoutes {
     this.#backlogs.stop();
   }
 
-  /** The paths served in addition to the page itself. */
-  get paths(): readonly string[] {
-    return this.#parts.config.noPage ? [] : [OVERVIEW_PATH];
+  html(): Promise<Reply> {
+    this.#page ??= loadPage();
+    return this.#page;
   }
 
-  /** Returns true if the request is for the page or its data. */
-  serves(req: IncomingMessage, path: string): boolean {
-    if (this.#parts.config.noPage) return false;
-    return path === OVERVIEW_PATH || (path === PAGE_PATH && isRead(req));
-  }
-
-  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget, scope: Scope): Promise<void> {
-    if (path === PAGE_PATH) return this.#sendPage(req, res);
-    // Dropping Origin suppresses the CORS headers, so cross-origin pages can't read the response.
-    delete req.headers.origin;
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+  async overview({ query, scope }: RouteRequest): Promise<Reply> {
     const name = new URLSearchParams(query).get('queue');
-    const outside = name && scope.whyOutside({ names: 'queue' }, name);
-    if (outside) return replyRefusal(res, 'out_of_scope', outside);
+    if (name) checkScope(scope, { names: 'queue' }, name);
     const overview = await this.#overview.current(scope);
     const queue = name ? queueDetails(this.#parts.core.jobs, this.#backlogs, name) : undefined;
-    replyJson(res, 200, { ...overview, queue });
-  }
-
-  async #sendPage(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    this.#page ??= loadPage();
-    const { bytes, headers } = await this.#page;
-    if (res.headersSent || res.destroyed) return;
-    res.writeHead(200, [...headers]);
-    res.end(req.method === 'HEAD' ? undefined : bytes);
+    return jsonReply(200, { ...overview, queue });
   }
 }
 
@@ -78,7 +44,7 @@ export function wantsHtml({ headers }: IncomingMessage): boolean {
   return headers.accept?.includes('text/html') ?? false;
 }
 
-async function loadPage(): Promise<PageAsset> {
+async function loadPage(): Promise<Reply> {
   const { PAGE_HTML: html } = await import('./page-html.js');
   const bytes = Buffer.from(html);
   const policy = [
@@ -94,15 +60,14 @@ async function loadPage(): Promise<PageAsset> {
     "require-trusted-types-for 'script'",
     "trusted-types 'none'",
   ];
-  const kept = pairsOf(BASE_HEADERS).filter(([name]) => name !== 'Content-Security-Policy');
-  const headers = [
-    ...kept.flat(),
-    ...['Content-Security-Policy', policy.join('; ')],
-    ...['Content-Type', 'text/html; charset=utf-8'],
-    ...['Content-Length', String(bytes.byteLength)],
-    ...['Vary', 'Accept'],
-  ];
-  return { bytes, headers };
+  const headers = {
+    'Content-Security-Policy': policy.join('; '),
+    'Content-Type': 'text/html; charset=utf-8',
+    'Content-Length': bytes.byteLength,
+    Vary: 'Accept',
+  };
+  // The page replaces the common Content-Security-Policy with its own.
+  return { respond: (res) => void res.writeHead(200, headers).end(res.req.method === 'HEAD' ? undefined : bytes) };
 }
 
 /** Returns the CSP hash of the element's content. The page must contain exactly one such element. */

@@ -1,9 +1,6 @@
 import type { NodeConfig } from '../../config/node-config.js';
 import { ERROR_HEADER, NODE_HEADER } from '../../contract/http-api.js';
-import { CLUSTER_PREFIX } from '../../network/envelope/paths.js';
 import { VERSION } from '../../runtime/version.js';
-import { openPathsOf } from '../calls/client-access.js';
-import { isSharedPath, MEANT, PROBES } from '../calls/paths.js';
 import { CLUSTER_PATHS } from './cluster.js';
 import {
   type Answers,
@@ -51,6 +48,13 @@ const SECURITY = {
   },
 };
 
+/** What the description needs to know about an entry of `ROUTES`. */
+export interface ListedRoute {
+  readonly path: string;
+  readonly kind: 'data' | 'node' | 'probe' | 'admin' | 'peer';
+  readonly needsClientToken: boolean;
+}
+
 /** The checks that `Router` applies before a request reaches its route, and the errors they can produce. */
 interface Way {
   readonly security: readonly Json[];
@@ -59,14 +63,14 @@ interface Way {
 
 const TOKEN_REFUSALS = { 401: 'Unauthorized', 403: 'Forbidden' } as const;
 
-function wayTo(path: string, openPaths: ReadonlySet<string>): Way {
-  if (PROBES.has(path)) return { security: [], refusals: {} };
-  if (path.startsWith(CLUSTER_PREFIX)) {
+function wayTo({ kind, needsClientToken }: ListedRoute): Way {
+  if (kind === 'probe') return { security: [], refusals: {} };
+  if (kind === 'admin') {
     return { security: [{ adminToken: [] }, {}], refusals: { ...TOKEN_REFUSALS, 429: 'TooManyRequests' } };
   }
   const refusals = { 429: 'TooManyRequests', 503: 'Unavailable' } as const;
-  if (openPaths.has(path)) return { security: [], refusals };
-  const moved = isSharedPath(path) ? ({ 307: 'Moved' } as const) : {};
+  if (!needsClientToken) return { security: [], refusals };
+  const moved = kind === 'data' ? ({ 307: 'Moved' } as const) : {};
   return { security: [{ clientToken: [] }, {}], refusals: { ...moved, ...TOKEN_REFUSALS, ...refusals } };
 }
 
@@ -93,16 +97,15 @@ function withWay(item: PathItem, tag: keyof typeof TAGS, { security, refusals }:
 /**
  * Builds the OpenAPI 3.1 description.
  *
- * @param routes the paths that this node serves. An undocumented path is listed without operations.
+ * @param routes the routes that this node serves. An undocumented route is listed without operations.
  */
-export function describeApi(config: NodeConfig, routes: readonly string[]): Json {
+export function describeApi(config: NodeConfig, routes: readonly ListedRoute[]): Json {
   const parts = { Values: valuePaths(config), Jobs: JOB_PATHS, State: STATE_PATHS, Cluster: CLUSTER_PATHS };
-  // A generated client must also work with nodes that protect their metrics.
-  const openPaths = openPathsOf({ protectMetrics: true });
-  const paths: Record<string, Json> = Object.fromEntries(routes.map((path) => [path, {}]));
+  const paths: Record<string, Json> = Object.fromEntries(routes.map(({ path }) => [path, {}]));
   for (const tag of ['Values', 'Jobs', 'State', 'Cluster'] as const) {
     for (const [path, item] of Object.entries(parts[tag])) {
-      if (path in paths) paths[path] = withWay(item, tag, wayTo(MEANT.get(path) ?? path, openPaths));
+      const route = routes.find((each) => each.path === path);
+      if (route !== undefined) paths[path] = withWay(item, tag, wayTo(route));
     }
   }
   return {

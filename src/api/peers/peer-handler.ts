@@ -1,6 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { formatHostPort, type HostPort, sameHostPort } from '../../basics/address.js';
-import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../basics/limits.js';
 import { isMisdirected } from '../../cluster/routing.js';
 import { DIAL_BACK_MS } from '../../gossip/topology/dial-backs.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
@@ -14,21 +12,11 @@ import {
   PassChecker,
   type PassVerdict,
 } from '../../network/envelope/passes.js';
-import { BOOTSTRAP_PATH, MESSAGE_PATH, MUX_HEADER, REPLICA_PATH } from '../../network/envelope/paths.js';
-import {
-  decodeValueHeader,
-  FIRST_REPORT_MS,
-  PROGRESS_HEADER,
-  REPORT_PERIOD_MS,
-  VALUE_HEADER,
-  versionName,
-} from '../../network/envelope/transfers.js';
-import { NO_SIGNATURE, signatureIn } from '../../network/envelope/upstream-signature.js';
-import type { UnreadAnswers } from '../../network/http/answers.js';
-import type { BodyReader } from '../../network/http/bodies.js';
-import { type PeerReply, type RawHeaders, reply, replyMethodNotAllowed } from '../../network/http/replies.js';
-import type { RequestAdmission } from '../../network/http/request-admission.js';
-import { counters, type Metrics, type Ports } from '../../ports/ports.js';
+import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH } from '../../network/envelope/paths.js';
+import { decodeValueHeader, versionName } from '../../network/envelope/transfers.js';
+import { NO_SIGNATURE } from '../../network/envelope/upstream-signature.js';
+import type { PeerReply } from '../../network/http/replies.js';
+import { counters, type Metrics } from '../../ports/ports.js';
 import type { ReplicaReceipt } from '../../replication/replica-handler.js';
 import type { BootstrapRequest, DecodedMessage, Message, Receipt } from '../../wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../wire/message-codec.js';
@@ -42,16 +30,9 @@ import { tooOldText } from '../../wire/protocol.js';
 import { decodePutsCbor, encodeAckCbor, isPutsCbor } from '../../wire/puts-cbor.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../wire/replica-codec.js';
 import type { ReplicaRequest } from '../../wire/requests.js';
-import { replyToBadBody } from '../data/data-routes.js';
 import type { Core } from '../parts/core.js';
 
 export type PeerPath = typeof MESSAGE_PATH | typeof BOOTSTRAP_PATH | typeof REPLICA_PATH;
-
-/**
- * `PortGuard` adds this header to requests from unknown addresses while the node may still attach. A sender that sets it
- * only restricts itself.
- */
-export const OUTSIDER_HEADER = 'x-repram-outsider';
 
 const TEXT = { 'content-type': 'text/plain; charset=utf-8' } as const;
 const JSON_TYPE = { 'content-type': 'application/json' } as const;
@@ -111,6 +92,8 @@ export interface PeerOrigin {
   /** The IP address that the request came from. */
   readonly ip?: string | undefined;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  /** `PortGuard` doesn't know the address, and this node may still attach. */
+  readonly isOutsider?: boolean;
 }
 
 const NO_ORIGIN: PeerOrigin = { address: '', headers: {} };
@@ -270,7 +253,7 @@ export class PeerHandler {
       this.#counters.repram_unknown_messages_total.inc();
       return ACCEPTED;
     }
-    const isOutsider = OUTSIDER_HEADER in origin.headers && !this.#core.cluster.inbox.isExpected(message);
+    const isOutsider = origin.isOutsider === true && !this.#core.cluster.inbox.isExpected(message);
     const dialBack = this.#dialBack(message, isOutsider);
     if (dialBack !== undefined || isOutsider) return dialBack ?? UNDECIDED;
     if (this.#core.cluster.members.roots.isPending) return NO_LIST;
@@ -326,11 +309,11 @@ export class PeerHandler {
     return this.#ifGenuine(claimed, body, origin, () => this.#join(request, origin));
   }
 
-  #join(request: BootstrapRequest, { ip, headers }: PeerOrigin): LaterReply {
+  #join(request: BootstrapRequest, { ip, isOutsider }: PeerOrigin): LaterReply {
     const { cluster, ageBound } = this.#core;
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
-    const admission = cluster.joinAdmission.receive(request, ip, OUTSIDER_HEADER in headers);
+    const admission = cluster.joinAdmission.receive(request, ip, isOutsider);
     const answer = (decision: JoinDecision): PeerReply =>
       decision.kind === 'welcome'
         ? this.#signed(encodeBootstrapAnswer({ ...decision.answer, ...clock }), JSON_TYPE)
@@ -445,109 +428,8 @@ function refusalOfJoiner(request: BootstrapRequest, admission: Exclude<JoinDecis
 }
 
 /** Why a joiner was rejected, for the seed's log. */
-const SECRET_FAULTS: ReadonlyMap<PeerReply, string> = new Map([
+export const SECRET_FAULTS: ReadonlyMap<PeerReply, string> = new Map([
   [MISSING_SIGNATURE, 'it has no cluster secret'],
   [INVALID_SIGNATURE, 'it has a different cluster secret'],
   [SIGNED, 'it has a cluster secret, but this node has none'],
 ]);
-/** Minimum time between those log lines. Joiners keep retrying, and anybody can send a join request. */
-const WARNING_MS = 60_000;
-
-const ALLOW = 'POST, OPTIONS';
-
-/** Tells the peer that it can open a WebSocket to multiplex its messages. */
-const MUX_OFFER: RawHeaders = [MUX_HEADER, '1'];
-
-const MAX_BYTES: Readonly<Record<PeerPath, number>> = {
-  [MESSAGE_PATH]: MAX_MESSAGE_BYTES,
-  [BOOTSTRAP_PATH]: MAX_BOOTSTRAP_REQUEST_BYTES,
-  [REPLICA_PATH]: MAX_REPLICA_BYTES,
-};
-
-interface PeerRouteParts extends Pick<Ports, 'clock' | 'log'> {
-  readonly handler: PeerHandler;
-  readonly admission: RequestAdmission;
-  readonly bodies: BodyReader;
-  readonly unread: UnreadAnswers;
-}
-
-/**
- * Serves the peer routes over node:http. It admits each request, reads the body and sends the reply from `PeerHandler`.
- */
-export class PeerRoutes {
-  readonly #parts: PeerRouteParts;
-  #warnedMs = Number.NEGATIVE_INFINITY;
-
-  constructor(parts: PeerRouteParts) {
-    this.#parts = parts;
-  }
-
-  async handle(req: IncomingMessage, res: ServerResponse, path: PeerPath): Promise<void> {
-    const { handler, admission, bodies } = this.#parts;
-    if (req.method !== 'POST') return replyMethodNotAllowed(res, ALLOW);
-    if (!admission.admitCertificate(req, res, path === BOOTSTRAP_PATH)) return;
-    const signature = signatureIn(req.headers);
-    const refusal = handler.checkIsSigned(signature);
-    if (refusal !== undefined) {
-      this.#warnOfJoiner(req, path, refusal);
-      return this.#answer(req, res, refusal);
-    }
-    if (!admission.admitPeer(req, res)) return;
-    const sinceMs = performance.now();
-    const stopReports = reportProgress(req, res);
-    const expected = VALUE_HEADER in req.headers ? await handler.expect(req.headers[VALUE_HEADER]) : undefined;
-    try {
-      if (typeof expected === 'object') return this.#answer(req, res, expected);
-      // The peer may have disconnected during the wait. Reading would then never end.
-      if (req.socket.destroyed) return;
-      const maxBytes = MAX_BYTES[path];
-      const body = await bodies.read(req, maxBytes, 'peers');
-      if (!body.ok) return replyToBadBody(res, body.reason, maxBytes);
-      const ip = path === BOOTSTRAP_PATH ? admission.ipOf(req) : undefined;
-      const origin = { address: admission.addressOf(req), ip, headers: req.headers };
-      const answer = await handler.answer(path, body.bytes, signature, performance.now() - sinceMs, origin);
-      this.#warnOfJoiner(req, path, answer);
-      this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
-    } finally {
-      stopReports?.();
-      if (typeof expected === 'function') expected();
-    }
-  }
-
-  #warnOfJoiner(req: IncomingMessage, path: PeerPath, answer: PeerReply): void {
-    const { clock, log, admission } = this.#parts;
-    const fault = path === BOOTSTRAP_PATH ? SECRET_FAULTS.get(answer) : undefined;
-    if (fault === undefined || clock.monotonicMs() - this.#warnedMs < WARNING_MS) return;
-    this.#warnedMs = clock.monotonicMs();
-    log.warn(`rejected a joining node: ${fault}`, { address: admission.ipOf(req) ?? 'unknown' });
-  }
-
-  /** Sends the reply. A sender without a valid signature isn't a peer, so the client rate limit applies to it. */
-  #answer(req: IncomingMessage, res: ServerResponse, answer: PeerReply, extraHeaders: RawHeaders = []): void {
-    if (refusesUnsigned(answer) && !this.#parts.admission.admitClient(req, res)) return;
-    reply(res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);
-    this.#parts.unread.count(res, 'peers');
-  }
-}
-
-/**
- * Tells the sender that its request is still being received, if it asked for that. `BodyReader` rejects a body that
- * stalls, which ends the reports. Returns a function that stops them.
- */
-function reportProgress(req: IncomingMessage, res: ServerResponse): (() => void) | undefined {
-  // HTTP/1.0, which some proxies use, has no interim responses.
-  if (!(PROGRESS_HEADER in req.headers) || req.httpVersion !== '1.1') return undefined;
-  const report = (): void => {
-    if (res.headersSent || req.socket.destroyed) return;
-    res.writeProcessing();
-    timer = setTimeout(report, REPORT_PERIOD_MS).unref();
-  };
-  let timer = setTimeout(report, FIRST_REPORT_MS).unref();
-  return () => clearTimeout(timer);
-}
-
-function rawHeaders(headers: PeerReply['headers']): RawHeaders {
-  const raw: string[] = [];
-  for (const name in headers) raw.push(name, headers[name] ?? '');
-  return raw;
-}

@@ -9,7 +9,7 @@ import type { NodeConfig } from '../../config/node-config.js';
 import { type ForeignPage, foreignPageOf, type PageSettings } from './page-rule.js';
 
 /** `health` includes the status page's HTML and preflights. `data` includes the status. */
-export type RouteKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';
+export type EntryKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';
 
 /**
  * Who gets through to a route. `--allow-from` adds its ranges to `private` and `machine`.
@@ -22,7 +22,7 @@ type Audience = 'anyone' | 'credentials' | 'private' | 'machine' | 'process';
 
 /** What the configuration says about entry. */
 export interface EntrySettings extends PageSettings {
-  readonly isProtected: Readonly<Record<Exclude<RouteKind, 'health'>, boolean>>;
+  readonly isProtected: Readonly<Record<Exclude<EntryKind, 'health'>, boolean>>;
   /** A public network with a root list. */
   readonly isOpenNetwork: boolean;
   /** Whether `--host` names an interface other than loopback. */
@@ -43,7 +43,7 @@ export interface Surroundings {
 }
 
 export interface Visit {
-  readonly route: RouteKind;
+  readonly route: EntryKind;
   /** The connection's address, and then all addresses in the forwarding headers. Each must be allowed. */
   readonly addresses: readonly string[];
   readonly headers: IncomingHttpHeaders;
@@ -92,7 +92,7 @@ export function entrySettingsOf(config: NodeConfig, machineName = 'localhost'): 
   };
 }
 
-function audienceOf(route: RouteKind, settings: EntrySettings, isAttached: boolean): Audience {
+function audienceOf(route: EntryKind, settings: EntrySettings, isAttached: boolean): Audience {
   if (route === 'health') return 'anyone';
   // An attached node answers its peers' address checks like a member, so that it can become one again.
   const servesAsAttached = isAttached && route !== 'peers';
@@ -106,7 +106,7 @@ function audienceOf(route: RouteKind, settings: EntrySettings, isAttached: boole
 export function reachOf(config: NodeConfig, isAttached: boolean): Reach {
   const settings = entrySettingsOf(config);
   const isLocal = isLoopback(config.host ?? '') && !config.trustProxy;
-  const to = (route: RouteKind) => {
+  const to = (route: EntryKind) => {
     const audience = audienceOf(route, settings, isAttached);
     return audience === 'private' && isLocal ? 'loopback' : audience;
   };
@@ -155,7 +155,7 @@ function isAmong(audience: Audience, address: string, { ranges }: EntrySettings,
 }
 
 /** The option comes early, because a joining node logs only the first 100 characters. */
-function addressText(address: string, route: RouteKind, audience: Audience, { isProtected }: EntrySettings): string {
+function addressText(address: string, route: EntryKind, audience: Audience, { isProtected }: EntrySettings): string {
   const fault = `Address not allowed: ${ipOf(address) ?? 'unknown'}`;
   if (route === 'admin') return `${fault}. ${ADMIN_ADVICE}`;
   if (route === 'metrics' && isProtected.data)

@@ -4,49 +4,41 @@ import { hostname } from 'node:os';
 import { ipOf } from '../../config/address-ranges.js';
 import { hasRootListSource, hasSeeds } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
-import { HEALTH_PATH } from '../../contract/http-api.js';
 import { isSettled } from '../../gossip/state/formation-states.js';
-import {
-  BOOTSTRAP_PATH,
-  CLUSTER_PREFIX,
-  MESSAGE_PATH,
-  MUX_PATH,
-  REPLICA_PATH,
-  TOPOLOGY_PATH,
-  TREE_PATH,
-} from '../../network/envelope/paths.js';
+import { BOOTSTRAP_PATH, MESSAGE_PATH, TOPOLOGY_PATH } from '../../network/envelope/paths.js';
 import { shownToken } from '../../network/http/admin-access.js';
 import type { ClientTokens } from '../../network/http/client-tokens.js';
 import { namedAddresses } from '../../network/http/forwarding.js';
 import type { UpgradeHandler } from '../../network/http/http-server.js';
-import { codeHeader, type RawHeaders, rawResponse, replyText } from '../../network/http/replies.js';
+import { codeHeader, type RawHeaders, rawResponse, replyText, withoutCors } from '../../network/http/replies.js';
 import type { PeerCertificates } from '../../network/http/request-admission.js';
 import { parseTarget } from '../../network/http/request-target.js';
 import { countersBy, type Ports } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
-import { METRICS_PATH, OVERVIEW_PATH, PAGE_PATH, PROBES } from '../calls/paths.js';
+import { OVERVIEW_PATH } from '../calls/paths.js';
 import type { DataPlane } from '../parts/core.js';
-import { OUTSIDER_HEADER } from '../peers/peer-handler.js';
 import {
   checkEntry,
+  type EntryKind,
   type EntryRefusal,
   type EntrySettings,
   entrySettingsOf,
-  type RouteKind,
   type Visit,
 } from './entry-rule.js';
 import { type AddressPorts, KnownAddresses } from './known-addresses.js';
+import { entryOf, type Route } from './route.js';
+import { routeAt } from './route-lookup.js';
 
 /** The least time between two log lines for one reason. Anybody can cause a refusal. */
 const WARNING_MS = 60_000;
 /** How long a node's request waits for name lookups. A dial-back that times out would make this node attach. */
 const LOOKUP_MS = 250;
 
-const ROUTES: ReadonlyMap<string, RouteKind> = new Map([
-  ...[...PROBES, HEALTH_PATH, PAGE_PATH].map((path) => [path, 'health'] as const),
-  ...[MESSAGE_PATH, BOOTSTRAP_PATH, REPLICA_PATH, TREE_PATH, MUX_PATH].map((path) => [path, 'peers'] as const),
-  [METRICS_PATH, 'metrics'],
-]);
+/**
+ * An `outsider` is a node at an unknown address, while this node may still attach. Its message or join request goes on,
+ * because only the body shows whether it needs an answer.
+ */
+type Verdict = 'admitted' | 'outsider' | 'refused';
 
 export interface GuardPorts extends Pick<Ports, 'log' | 'metrics'>, AddressPorts {
   readonly clientTokens: ClientTokens;
@@ -86,25 +78,27 @@ export class PortGuard {
     core.state.reconcilers.add(() => this.#reconcile());
   }
 
-  /** Returns whether the request may go on to its route. Otherwise sends the error response. Never rejects. */
-  admit(req: IncomingMessage, res: ServerResponse, path: string): true | Promise<boolean> {
-    const checking = this.#check(req, path);
-    if (checking === undefined) return true;
+  /** Sends the error response if the request is refused. Never rejects. */
+  admit(req: IncomingMessage, res: ServerResponse, path: string, route: Route): 'admitted' | Promise<Verdict> {
+    const checking = this.#check(req, path, route);
+    if (checking === undefined) return 'admitted';
     return checking.then((refusal) => {
-      // Only the body shows whether an outsider's message or join request needs an answer.
-      const isHandedOn = refusal?.reason === 'undecided' && (path === MESSAGE_PATH || path === BOOTSTRAP_PATH);
-      if (isHandedOn) req.headers[OUTSIDER_HEADER] = '1';
-      if (refusal === undefined || isHandedOn) return !req.socket.destroyed;
-      // A page may read why it was refused, but admin routes never send CORS headers.
-      if (path.startsWith(CLUSTER_PREFIX)) delete req.headers.origin;
-      replyText(res, ...responseTo(refusal));
-      return false;
+      const isOutsider = refusal?.reason === 'undecided' && (path === MESSAGE_PATH || path === BOOTSTRAP_PATH);
+      if (refusal !== undefined && !isOutsider) {
+        // A page may read why it was refused, but admin routes never send CORS headers.
+        if (route.kind === 'admin') withoutCors(req);
+        replyText(res, ...responseTo(refusal));
+        return 'refused';
+      }
+      if (req.socket.destroyed) return 'refused';
+      return isOutsider ? 'outsider' : 'admitted';
     });
   }
 
   /** Must run before the other handlers, which take the connection. */
   readonly upgrade: UpgradeHandler = async (req) => {
-    const refusal = await this.#check(req, parseTarget(req.url ?? '')?.path ?? '');
+    const path = parseTarget(req.url ?? '')?.path ?? '';
+    const refusal = await this.#check(req, path, routeAt(path).route);
     return refusal === undefined ? 'unknown' : { refusal: rawResponse(...responseTo(refusal)) };
   };
 
@@ -120,8 +114,8 @@ export class PortGuard {
   }
 
   /** Returns `undefined` at once if the request is let in without a new look at the addresses. */
-  #check(req: IncomingMessage, path: string): Promise<EntryRefusal | undefined> | undefined {
-    const visit = this.#visitOf(req, path);
+  #check(req: IncomingMessage, path: string, route: Route): Promise<EntryRefusal | undefined> | undefined {
+    const visit = this.#visitOf(req, path, entryOf(route));
     if (this.#admits(visit, req.socket)) return undefined;
     const isUrgent = visit.route === 'peers' && this.#checkEntry(visit)?.reason === 'undecided';
     const look = isUrgent ? within(this.#ports.clock, this.#known.look(), LOOKUP_MS) : this.#known.look();
@@ -158,10 +152,9 @@ export class PortGuard {
     return this.#config.inbound === 'false' || this.#core.state.now.role === 'attached';
   }
 
-  #visitOf(req: IncomingMessage, path: string): Visit {
+  #visitOf(req: IncomingMessage, path: string, route: EntryKind): Visit {
     const { headers, socket } = req;
     const addresses = [socket.remoteAddress ?? '', ...namedAddresses(headers)];
-    const route = ROUTES.get(path) ?? (path.startsWith(CLUSTER_PREFIX) ? 'admin' : 'data');
     const visit: Visit = { route, addresses, headers, isOverview: path === OVERVIEW_PATH };
     const { clientTokens, peerCertificates } = this.#ports;
     // Hashing a token costs more than the rest of the check, and the route for values does it again.

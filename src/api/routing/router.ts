@@ -1,39 +1,37 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Repram } from '../../client/index.js';
 import type { NodeConfig } from '../../config/node-config.js';
-import { type Names, Scope } from '../../config/scope.js';
-import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../contract/http-api.js';
-import { SESSION_PATH } from '../../contract/session-format.js';
+import { READY_PATH } from '../../contract/http-api.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import type { Omega } from '../../host/omega-io/create-omega.js';
 import type { Contact } from '../../mcp/contact.js';
-import {
-  BOOTSTRAP_PATH,
-  CLUSTER_PREFIX,
-  MESSAGE_PATH,
-  REPLICA_PATH,
-  TOPOLOGY_PATH,
-} from '../../network/envelope/paths.js';
+import { AdminAccess } from '../../network/http/admin-access.js';
 import { AnswerWriter, UnreadAnswers } from '../../network/http/answers.js';
 import { BodyReader } from '../../network/http/bodies.js';
+import type { Permission } from '../../network/http/client-tokens.js';
 import { InFlight } from '../../network/http/connections.js';
 import type { RequestHandler } from '../../network/http/http-server.js';
 import { MEMBERS_FIELD } from '../../network/http/plain-requests.js';
 import {
   BASE_HEADERS,
+  DRAINING_REPLY,
+  isRead,
   logFailure,
   markCutOff,
+  methodNotAllowed,
+  NOT_FOUND,
   preflightHeaders,
   type RawHeaders,
-  redirect,
-  replyDraining,
-  replyRefusal,
-  replyRemoved,
+  REMOVED_REPLY,
+  redirectReply,
+  refusalReply,
   replyText,
+  sendReply,
   withDefaultCode,
+  withoutCors,
 } from '../../network/http/replies.js';
-import { type Allowance, RequestAdmission } from '../../network/http/request-admission.js';
+import { RequestAdmission } from '../../network/http/request-admission.js';
 import { countMalformed, parseTarget, type RequestTarget, requestFault } from '../../network/http/request-target.js';
 import type { DialTls } from '../../network/transport/dialing.js';
 import { ABORT_AFTER_MS } from '../../operations/migration/parts.js';
@@ -41,76 +39,55 @@ import type { AskNode } from '../../operations/node-answer.js';
 import type { Log } from '../../ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { awakeMs } from '../../runtime/real-time.js';
-import { ClusterRoutes } from '../admin/cluster-routes.js';
+import { parseId } from '../admin/cluster-routes.js';
 import { RootRelay } from '../admin/root-relay.js';
-import { CallCounts } from '../calls/call-counts.js';
+import { CallCounts, type HttpCall } from '../calls/call-counts.js';
 import { ClientAccess } from '../calls/client-access.js';
-import { JOB_BY_PATH } from '../calls/job-calls.js';
 import { MemberList } from '../calls/member-list.js';
-import {
-  EVENTS_PATH,
-  isJobPath,
-  isSharedPath,
-  KEYS_PATH,
-  LOCKS_PATH,
-  MCP_PATH,
-  MEANT,
-  METRICS_PATH,
-  OVERVIEW_PATH,
-  PAGE_PATH,
-  PROBES,
-  READ_PATH,
-  STATUS_PATH,
-  WATCH_PATH,
-} from '../calls/paths.js';
-import { RefusedRequest } from '../calls/refusals.js';
-import { CALL_BY_METHOD } from '../calls/value-calls.js';
+import { MCP_PATH, PAGE_PATH } from '../calls/paths.js';
+import { RefusedRequest, valid } from '../calls/refusals.js';
+import type { LaterReply } from '../calls/route-request.js';
 import { ValueChanges } from '../calls/value-changes.js';
-import { ChangeListRoutes } from '../data/change-list-routes.js';
 import { DataRoutes, PlainRoutes } from '../data/data-routes.js';
 import { JobRoutes } from '../data/job-routes.js';
-import { KeyRoutes } from '../data/key-routes.js';
 import { McpRoutes } from '../data/mcp-routes.js';
-import { ReadRoutes } from '../data/read-routes.js';
 import type { RouteParts } from '../data/route-parts.js';
 import { Waits } from '../data/waits.js';
 import { WatchRoutes } from '../data/watch-routes.js';
 import type { EventLog } from '../events/event-log.js';
-import { type ControlRoutes, controlRoutes, type Handler } from '../monitoring/control-routes.js';
+import { ControlRoutes } from '../monitoring/control-routes.js';
 import { descriptionRoute } from '../monitoring/description-route.js';
 import { EventRoutes } from '../monitoring/event-routes.js';
 import { PageRoutes, wantsHtml } from '../monitoring/page-routes.js';
 import type { Core } from '../parts/core.js';
 import { MuxServer } from '../peers/mux-server.js';
-import { PeerHandler, PeerRoutes } from '../peers/peer-handler.js';
+import { PeerHandler } from '../peers/peer-handler.js';
+import { PeerRoutes } from '../peers/peer-routes.js';
 import { SessionServer } from '../session/session-server.js';
 import { registerQueueGauges } from '../status/queue-gauges.js';
 import { readinessOf } from '../status/readiness.js';
 import { hasSameTokens } from '../status/token-comparison.js';
 import { type GuardPorts, PortGuard } from './port-guard.js';
+import { allowanceOf, type DataRoute, type HandlerParts, handlerOf, methodsOf, needsClientToken } from './route.js';
+import { ALIASES, listedRoutes, routeAt } from './route-lookup.js';
+import { RejectedBody, RoutedRequest } from './routed-request.js';
+import { ROUTES } from './routes.js';
 
-/** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
-const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);
+const DATA_ROUTES: readonly DataRoute[] = Object.values(ROUTES).filter((route) => route.kind === 'data');
 
 /** The methods that cross-origin pages may use. */
-const CORS_METHODS: string = [...new Set(['GET', 'HEAD', 'PUT', 'POST', ...CALL_BY_METHOD.keys(), 'OPTIONS'])].join(
-  ', ',
-);
+const CORS_METHODS: string = [
+  ...new Set(['GET', 'HEAD', 'PUT', 'POST', ...DATA_ROUTES.flatMap(methodsOf), 'OPTIONS']),
+].join(', ');
 
-function allowanceOf(path: string): Allowance {
-  return MONITORING.has(path) ? 'operators' : 'clients';
-}
+const HTTP_CALLS: readonly HttpCall[] = DATA_ROUTES.flatMap(({ countedAs }) =>
+  typeof countedAs === 'object' && 'name' in countedAs ? [countedAs] : [],
+);
 
 /** Resolves an alias. Browsers that request `/` get the status page instead. */
 function meantBy(req: IncomingMessage, target: RequestTarget): RequestTarget {
-  const path = MEANT.get(target.path);
+  const path = ALIASES.get(target.path);
   return path === undefined || (target.path === PAGE_PATH && wantsHtml(req)) ? target : { ...target, path };
-}
-
-interface ClientRoute {
-  /** What `handle` checks against the token's scope. */
-  readonly names: Names | 'none';
-  readonly handle: Handler;
 }
 
 export interface RouterPorts extends GuardPorts {
@@ -125,8 +102,11 @@ export interface RouterPorts extends GuardPorts {
 }
 
 /**
- * The entry point of a node's HTTP API. It creates the route handlers, applies rate limits and access checks, and
- * dispatches each request from `HttpServer`. An unexpected error in a handler is logged and becomes a 500 response.
+ * The entry point of a node's HTTP API. For each request from `HttpServer`, it finds the entry in `ROUTES`, runs the
+ * checks for that kind of route, calls the handler and sends its reply. An unexpected error in a handler is logged and
+ * becomes a 500 response.
+ *
+ * The order of the checks decides what a stranger can learn. `check-order.test.ts` pins it.
  */
 export class Router {
   readonly admission: RequestAdmission;
@@ -140,41 +120,29 @@ export class Router {
   /** Serves the WebSockets over which clients multiplex calls. */
   readonly sessions: SessionServer;
   readonly #log: Log;
+  readonly #config: NodeConfig;
   readonly #malformed;
-  readonly #counts: CallCounts;
-  readonly #bodies: BodyReader;
   readonly #unread: UnreadAnswers;
-  readonly #peers: PeerRoutes;
-  /** Client routes other than `/v1/data`, by path. */
-  readonly #routes: ReadonlyMap<string, ClientRoute>;
-  readonly #core: Core;
-  readonly #values: DataRoutes;
-  readonly #access: ClientAccess;
-  readonly #cluster: ClusterRoutes;
-  readonly #page: PageRoutes;
-  readonly #watch: WatchRoutes;
-  readonly #jobs: JobRoutes;
-  readonly #control: ControlRoutes;
+  readonly #clientAccess: ClientAccess;
+  readonly #adminAccess: AdminAccess;
+  readonly #parts: HandlerParts;
 
-  constructor(ports: RouterPorts, config: NodeConfig, self: Self, core: Core, events: EventLog, omega?: Omega) {
-    const { log, metrics } = ports;
+  constructor(ports: RouterPorts, config: NodeConfig, self: Self, core: Core, eventLog: EventLog, omega?: Omega) {
+    const { clock, log, metrics } = ports;
     this.#log = log;
-    this.#core = core;
+    this.#config = config;
     this.#malformed = countMalformed(metrics);
-    this.#counts = new CallCounts(metrics);
-    this.#bodies = new BodyReader(ports, config);
-    this.#unread = new UnreadAnswers(ports, config);
-    this.admission = new RequestAdmission(ports, config, core.state, ports.peerCertificates);
+    const counts = new CallCounts(metrics, HTTP_CALLS);
+    const bodies = new BodyReader(ports, config);
+    const unread = new UnreadAnswers(ports, config);
+    const admission = new RequestAdmission(ports, config, core.state, ports.peerCertificates);
+    this.#unread = unread;
+    this.admission = admission;
     this.guard = new PortGuard(ports, config, core);
-    const counts = this.#counts;
-    const bodies = this.#bodies;
-    const unread = this.#unread;
-    const admission = this.admission;
     core.store.onRelease((entry) => unread.releasedByStore(entry));
 
     const handler = new PeerHandler(metrics, core, omega && (() => omega.admitsJoiners()));
     this.muxes = new MuxServer(ports, handler, admission, config);
-    this.#peers = new PeerRoutes({ clock: ports.clock, log, handler, admission, bodies, unread });
 
     const waits = new Waits({ clock: core.clock, metrics }, core.store, {
       lookups: core.cluster.calls.lookups,
@@ -187,68 +155,62 @@ export class Router {
     const writes = new InFlight();
     const changes = new ValueChanges(core, writes);
     const memberList = new MemberList(core);
-    const parts = { core, bodies, answers, admission, counts, changes, writes, waits, memberList };
-    this.data = parts;
-    const access = new ClientAccess(ports.clientTokens, config, () => {
+    const data = { core, bodies, answers, admission, counts, changes, writes, waits, memberList };
+    this.data = data;
+    const access = new ClientAccess(ports.clientTokens, () => {
       this.sessions.endRevokedWaits();
       mcp.forgetRevoked();
     });
-    this.#access = access;
+    this.#clientAccess = access;
+    this.#adminAccess = new AdminAccess(config.adminToken, ports.loopbackUrl);
     const mayNameQueues = (): boolean =>
       config.protectMetrics || access.whyNotPermitted(undefined, 'read') === undefined;
     registerQueueGauges(metrics, core, mayNameQueues);
-    this.#values = new DataRoutes(parts);
-    this.plain = new PlainRoutes({ ...parts, log, guard: this.guard, access, data: this.#values, unread });
+    const values = new DataRoutes(data);
+    this.plain = new PlainRoutes({ ...data, log, guard: this.guard, access, data: values, unread });
 
     const streaming = { trustProxy: config.trustProxy, proxyRanges: config.proxyRanges, unread };
-    const stream = new EventRoutes(ports, self.id, core.cluster.members, events, streaming);
-    this.#watch = new WatchRoutes(ports, self.id, core, streaming);
-    const mcp = new McpRoutes({ ...ports, counts, access, bodies });
-    const keys = new KeyRoutes(parts);
-    this.#routes = new Map<string, ClientRoute>([
-      ...(config.noMcp ? [] : [[MCP_PATH, mcp] as const]),
-      [KEYS_PATH, keys],
-      [LOCKS_PATH, keys],
-      [READ_PATH, new ReadRoutes(parts)],
-      [CHANGE_PATH, new ChangeListRoutes({ ...parts, data: this.#values })],
-      [WATCH_PATH, this.#watch],
-      [EVENTS_PATH, { names: 'none', handle: (req, res, { query }) => stream.handle(req, res, query) }],
-    ]);
-    this.#jobs = new JobRoutes(metrics, parts);
-    const sessionParts = { ...parts, access, jobs: this.#jobs, watch: this.#watch };
-    this.sessions = new SessionServer({ ...ports, clock: core.clock }, sessionParts, config);
+    const events = new EventRoutes(ports, self.id, core.cluster.members, eventLog, streaming);
+    const watch = new WatchRoutes(ports, self.id, core, streaming);
+    const mcp = new McpRoutes({ ...ports, counts, access });
+    const jobs = new JobRoutes(metrics, data);
+    this.sessions = new SessionServer({ ...ports, clock: core.clock }, { ...data, access, jobs, watch }, config);
+
+    const relay = new RootRelay(metrics, core.cluster.members, ports.dialTls);
+    const page = new PageRoutes({ metrics, askNode: ports.askNode, config, self, core, counts });
+    const compareTokens = (req: IncomingMessage): boolean | undefined =>
+      hasSameTokens(req, ports.clientTokens.hash, (guess) =>
+        admission.countGuessOf(admission.addressOf(req), guess, 'operators'),
+      );
+    this.#parts = {
+      ...data,
+      relay,
+      abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS,
+      values,
+      jobs,
+      watch,
+      events,
+      mcp,
+      page,
+      control: new ControlRoutes({ ...ports, config, self, core, admission, omega, compareTokens }),
+      description: descriptionRoute(config, () => listedRoutes(config)),
+      peers: new PeerRoutes({ clock, log, handler, admission }),
+    };
     this.events = {
       close: () => {
-        stream.close();
-        this.#watch.close();
-        this.#page.close();
+        events.close();
+        watch.close();
+        page.close();
         this.sessions.leave();
         void mcp.close();
       },
     };
-
-    const relay = new RootRelay(metrics, core.cluster.members, ports.dialTls);
-    const abortAfterMs = config.migrationAbortAfterMs ?? ABORT_AFTER_MS;
-    this.#cluster = new ClusterRoutes({ core, bodies, relay, abortAfterMs }, config.adminToken, ports.loopbackUrl);
-    this.#page = new PageRoutes({ metrics, askNode: ports.askNode, config, self, core });
-    const description = descriptionRoute(config, () => this.#paths);
-    const compareTokens = (req: IncomingMessage): boolean | undefined =>
-      hasSameTokens(req, ports.clientTokens.hash, (guess) =>
-        admission.countGuessOf(admission.addressOf(req), guess, allowanceOf(TOPOLOGY_PATH)),
-      );
-    this.#control = controlRoutes({ ...ports, compareTokens }, config, self, core, description, omega);
   }
 
   /** Keeps requests that wait from using up the node's connections. */
   limitConnections(connections: number): void {
-    this.data.waits.limitConnections(connections);
-    this.#watch.limitConnections(connections);
-  }
-
-  /** All client and admin routes, with path parameters in braces. */
-  get #paths(): readonly string[] {
-    const ofValues = [`${DATA_PREFIX}{key}`, ...this.#routes.keys(), ...JOB_BY_PATH.keys(), SESSION_PATH];
-    return [...ofValues, ...this.#control.paths, ...MEANT.keys(), ...this.#page.paths, ...this.#cluster.paths];
+    this.#parts.waits.limitConnections(connections);
+    this.#parts.watch.limitConnections(connections);
   }
 
   readonly handle: RequestHandler = (req, res) => {
@@ -256,12 +218,12 @@ export class Router {
     const fault = requestFault(req);
     if (fault !== undefined) return this.#refuse(res, fault, ['Connection', 'close']);
     const target = parseTarget(req.url ?? '');
-    const meant = target && meantBy(req, target);
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
-    if (meant === undefined) return this.#refuse(res, 'Bad request target');
+    if (target === undefined) return this.#refuse(res, 'Bad request target');
+    const request = new RoutedRequest(this.#parts, req, res, meantBy(req, target));
     const startedMs = awakeMs();
-    const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, res, startedMs);
-    this.#dispatch(req, res, meant).then(count, (error: unknown) => {
+    const count = (): void => this.#count(request, startedMs);
+    this.#dispatch(request).then(count, (error: unknown) => {
       this.#failed(res, error);
       count();
     });
@@ -272,7 +234,7 @@ export class Router {
    * still send the body, so node:http closes the connection.
    */
   readonly handleExpectation: RequestHandler = (req, res) => {
-    this.#bodies.beforeReading(req, () => res.writeContinue());
+    this.#parts.bodies.beforeReading(req, () => res.writeContinue());
     this.handle(req, res);
   };
 
@@ -280,60 +242,104 @@ export class Router {
     replyText(res, 417, 'Expectation failed', ['Connection', 'close']);
   };
 
-  async #dispatch(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
-    const { path } = target;
-    const isLetIn = this.guard.admit(req, res, path);
-    if (isLetIn !== true && !(await isLetIn)) return;
-    if (path === MESSAGE_PATH || path === BOOTSTRAP_PATH || path === REPLICA_PATH) {
-      return this.#peers.handle(req, res, path);
-    }
-    if (path.startsWith(CLUSTER_PREFIX)) {
-      // The operator has to be able to follow a drain.
-      if (!this.admission.admitEvenIfDraining(req, res, 'operators')) return;
-      await this.#cluster.handle(req, res, target);
-      this.admission.countGuess(req, res, 'operators');
-      return this.#unread.count(res, 'clients');
-    }
-    markCutOff(res, this.#core.tree.sendsClientsAway);
-    return PROBES.has(path) ? this.#toControl(req, res, target, Scope.ALL) : this.#toClient(req, res, target);
+  /** Applies the entry rule, and then the checks for the kind of route. A check that fails sends its own response. */
+  async #dispatch(request: RoutedRequest): Promise<void> {
+    const { req, res, route } = request;
+    const checking = this.guard.admit(req, res, request.path, route);
+    const verdict = checking === 'admitted' ? checking : await checking;
+    if (verdict === 'refused') return;
+    request.isOutsider = verdict === 'outsider';
+    if (route.kind === 'peer') return this.#serve(request);
+    if (route.kind === 'admin') return this.#serveAdmin(request);
+    markCutOff(res, this.#parts.core.tree.sendsClientsAway);
+    if (route.kind === 'data') return this.#serveData(request, route);
+    return route.kind === 'node' ? this.#serveNode(request) : this.#serve(request);
   }
 
-  async #toClient(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
-    const { path } = target;
-    const successor = isSharedPath(path) ? this.#core.state.now.successor : undefined;
-    const asksForMembers = MEMBERS_FIELD in req.headers && isSharedPath(path);
+  async #serveAdmin(request: RoutedRequest): Promise<void> {
+    const { req, res } = request;
+    // The operator has to be able to follow a drain.
+    if (!this.admission.admitEvenIfDraining(req, res, 'operators')) return;
+    const refusal = this.#adminAccess.whyNotAdmin(req);
+    withoutCors(req);
+    if (refusal === undefined) await this.#serve(request);
+    else replyText(res, refusal.status, refusal.text, refusal.headers);
+    this.admission.countGuess(req, res, 'operators');
+  }
+
+  #serveData(request: RoutedRequest, route: DataRoute): void | Promise<void> {
+    const { req, res } = request;
+    const { successor, isDraining, removal } = this.#parts.core.state.now;
+    const asksForMembers = MEMBERS_FIELD in req.headers;
     // Even a draining node tells clients where else to go.
     const isAdmitted =
       successor || asksForMembers
         ? this.admission.admitEvenIfDraining(req, res, 'clients')
-        : this.admission.admitClient(req, res, allowanceOf(path));
-    if (!isAdmitted) return;
-    const scope = this.#access.admit(req, res, path);
-    if (scope === undefined) return this.admission.countGuess(req, res, allowanceOf(path));
-    if (asksForMembers) this.data.memberList.tell(req, res);
-    if (successor !== undefined) return redirect(res, successor, target);
-    if (this.#core.state.now.isDraining) return replyDraining(res);
-    if (this.#core.state.now.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
-      return replyRemoved(res);
-    if (path.startsWith(DATA_PREFIX)) return this.#values.handle(req, res, target, scope);
-    if (isJobPath(path)) return this.#jobs.handle(req, res, target, scope);
-    const route = this.#routes.get(path);
-    return route === undefined ? this.#toControl(req, res, target, scope) : route.handle(req, res, target, scope);
+        : this.admission.admitClient(req, res, 'clients');
+    if (!isAdmitted || !this.#admitToken(request, route.permission)) return;
+    if (asksForMembers) this.#parts.memberList.tell(req, res);
+    if (successor !== undefined) return sendReply(res, redirectReply(req, successor, request));
+    if (isDraining) return sendReply(res, DRAINING_REPLY);
+    if (removal !== undefined && route.afterRemoval !== 'serves') return sendReply(res, REMOVED_REPLY);
+    return this.#serve(request);
   }
 
-  async #toControl(req: IncomingMessage, res: ServerResponse, target: RequestTarget, scope: Scope): Promise<void> {
-    if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target, scope);
-    else await this.#control.handle(req, res, target, scope);
-    this.#unread.count(res, 'clients');
+  #serveNode(request: RoutedRequest): void | Promise<void> {
+    const { req, res, route } = request;
+    if (!this.admission.admitClient(req, res, allowanceOf(route))) return;
+    if (needsClientToken(route, this.#config) && !this.#admitToken(request)) return;
+    return this.#serve(request);
+  }
+
+  /** Returns true and sets the request's scope if its token has the permission. Otherwise sends the error response. */
+  #admitToken(request: RoutedRequest, permission: Permission = isRead(request.req) ? 'read' : 'write'): boolean {
+    const { req, res, route } = request;
+    const scope = this.#clientAccess.admit(req, res, request.path, permission);
+    if (scope === undefined) this.admission.countGuess(req, res, allowanceOf(route));
+    else request.scope = scope;
+    return scope !== undefined;
+  }
+
+  /** Sends the handler's reply. A reply that is ready at once leaves in the same tick, before the store can change. */
+  async #serve(request: RoutedRequest): Promise<void> {
+    const { res, route } = request;
+    const later = this.#replyTo(request);
+    const reply = later instanceof Promise ? await later : later;
+    if (reply === undefined) return;
+    const sending = sendReply(res, reply);
+    if (sending !== undefined) await sending;
+    // Data routes write their large bodies through `AnswerWriter`, which counts them.
+    if (route.kind !== 'data') this.#unread.count(res, route.kind === 'peer' ? 'peers' : 'clients');
+  }
+
+  #replyTo(request: RoutedRequest): LaterReply {
+    const { req, route, parameter } = request;
+    if (route.isOff?.(this.#config)) return NOT_FOUND;
+    const { parseSubject = parseId } = route;
+    if (parameter !== undefined) request.subject = valid(parseSubject(parameter, request));
+    const handler = handlerOf(route, req.method ?? '');
+    if (handler === undefined && route.otherMethods !== undefined) return route.otherMethods;
+    if (route.kind === 'node' && route.isSameOrigin) withoutCors(req);
+    if (handler === undefined) return methodNotAllowed([...methodsOf(route), 'OPTIONS']);
+    return handler(this.#parts, request);
+  }
+
+  #count({ req: { method = '' }, res, route }: RoutedRequest, startedMs: number): void {
+    if (route.kind !== 'data' || route.countedAs === 'none') return;
+    const call = typeof route.countedAs === 'function' ? route.countedAs(method) : route.countedAs;
+    this.#parts.counts.countRequest(call, method, res, startedMs);
   }
 
   #failed(res: ServerResponse, error: unknown): void {
-    if (error instanceof RefusedRequest) {
+    if (error instanceof RejectedBody) {
+      if (error.reply !== undefined) void sendReply(res, error.reply);
+    } else if (error instanceof RefusedRequest) {
       if (error.code !== 'out_of_scope') this.#malformed.inc();
-      return replyRefusal(res, error.code, error.message);
+      void sendReply(res, refusalReply(error.code, error.message));
+    } else {
+      logFailure(this.#log, res.req, error);
+      replyText(res, 500, 'Internal error');
     }
-    logFailure(this.#log, res.req, error);
-    replyText(res, 500, 'Internal error');
   }
 
   #refuse(res: ServerResponse, fault: string, headers: RawHeaders = []): void {
@@ -349,20 +355,15 @@ export class Router {
    * page, and a success is cheaper to send than a rejection.
    */
   #options(req: IncomingMessage, res: ServerResponse, target: RequestTarget | undefined): void {
-    const isPreflight = req.headers['access-control-request-method'] !== undefined;
-    const path = target === undefined ? READY_PATH : (MEANT.get(target.path) ?? target.path);
-    if (isPreflight || PROBES.has(path)) {
-      const isFailing = !isPreflight && path === READY_PATH && !readinessOf(this.#core).ready;
-      return this.#replyOptions(req, res, isFailing ? 503 : 200, target);
-    }
-    if (this.admission.admitClient(req, res, allowanceOf(path))) this.#replyOptions(req, res, 200, target);
-  }
-
-  /** Any origin may call the client routes, none the admin routes, and only an allowed page the MCP server. */
-  #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: RequestTarget | undefined): void {
-    const { origin, 'access-control-request-headers': asked } = req.headers;
-    const path = target === undefined ? '' : meantBy(req, target).path;
-    const isClosed = path.startsWith(CLUSTER_PREFIX) || (path === MCP_PATH && !this.guard.admitsPage(req));
+    const { origin, 'access-control-request-method': method, 'access-control-request-headers': asked } = req.headers;
+    const isPreflight = method !== undefined;
+    const path = target === undefined ? READY_PATH : (ALIASES.get(target.path) ?? target.path);
+    const { route } = routeAt(path);
+    if (!isPreflight && route.kind !== 'probe' && !this.admission.admitClient(req, res, allowanceOf(route))) return;
+    const isFailing = !isPreflight && path === READY_PATH && !readinessOf(this.#parts.core).ready;
+    const status = isFailing ? 503 : 200;
+    // Any origin may call the client routes, none the admin routes, and only an allowed page the MCP server.
+    const isClosed = route.kind === 'admin' || (path === MCP_PATH && !this.guard.admitsPage(req));
     const headers = isClosed ? [] : preflightHeaders(origin, CORS_METHODS, asked);
     res.writeHead(status, [...BASE_HEADERS, ...withDefaultCode(status, headers), 'Content-Length', '0']);
     res.end();

@@ -10,7 +10,7 @@ import { zoneReport } from '../../operations/zones.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { VERSION } from '../../runtime/version.js';
 import type { Candidate } from '../../tree/frame.js';
-import { callTotals } from '../calls/call-counts.js';
+import type { CallCounts } from '../calls/call-counts.js';
 import { statsJson } from '../calls/job-answers.js';
 import { placeOf } from '../events/member-events.js';
 import type { Core } from '../parts/core.js';
@@ -31,6 +31,7 @@ const POLL_TIMEOUT_MS = 4000;
 
 export interface OverviewParts {
   readonly metrics: PrometheusMetrics;
+  readonly counts: Pick<CallCounts, 'totals'>;
   readonly config: NodeConfig;
   readonly self: Self;
   readonly core: Core;
@@ -81,7 +82,7 @@ export class ClusterOverview {
       storage: storageOf(core.store),
       contents: contentsFor(scope, usageOf(core).detail),
       writes: this.#writes(),
-      calls: callTotals(this.#parts.metrics),
+      calls: this.#parts.counts.totals(),
       alone: core.formation.alone?.detail ?? null,
       unready: readinessOf(core).failed,
       assessment,

@@ -5,6 +5,7 @@ import { budgetsOf } from '../../ports/budgets.js';
 import { type Clock, type Counter, counters, type Ports } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import { type ProxyOptions, type TrustedProxies, trustedProxiesOf } from './forwarding.js';
+import { RETRY, type TextReply, textReply } from './replies.js';
 import { clientAddress } from './request-admission.js';
 
 /**
@@ -310,7 +311,26 @@ type BodySource = 'clients' | 'peers';
  * - `slow`: the body stalled, arrived too slowly, or was displaced by other bodies.
  * - `gone`: the client closed the connection.
  */
-export type BodyFault = 'too-large' | 'encoded' | 'busy' | 'slow' | 'gone';
+type BodyFault = 'too-large' | 'encoded' | 'busy' | 'slow' | 'gone';
+
+/** Returns the error response for a rejected body, or `undefined` if the client is gone. */
+export function badBodyReply(reason: BodyFault, maxBytes: number): TextReply | undefined {
+  switch (reason) {
+    case 'too-large':
+      return textReply(413, `Body too large: the limit is ${maxBytes} bytes`);
+    case 'encoded':
+      return textReply(415, 'Content-Encoding is not supported: send the body without it', [
+        'Accept-Encoding',
+        'identity',
+      ]);
+    case 'busy':
+      return textReply(503, 'Too many concurrent uploads', RETRY);
+    case 'slow':
+      return textReply(408, 'Request body arrived too slowly', ['Connection', 'close']);
+    case 'gone':
+      return undefined;
+  }
+}
 
 const NO_CODING = /^(identity)?$/i;
 

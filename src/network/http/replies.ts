@@ -35,7 +35,32 @@ export interface HttpReply {
   readonly body: Uint8Array;
 }
 
+/** A plain-text response. */
+export interface TextReply {
+  readonly status: number;
+  readonly headers: RawHeaders;
+  readonly text: string;
+}
+
+/** A response whose body may be large or endless. `headers` includes Content-Length, if the length is known. */
+export interface StreamedReply {
+  readonly status: number;
+  readonly headers: RawHeaders;
+  /** Called after the head is written, except for HEAD requests. It must end the response. */
+  writeBody(res: ServerResponse): void;
+}
+
+/** A response that writes its own head. The common headers are already set, and it may replace them. */
+interface DelegatedReply {
+  respond(res: ServerResponse): void | Promise<void>;
+}
+
+/** What a route's handler returns. `sendReply` adds the common headers and the CORS headers. */
+export type Reply = HttpReply | TextReply | StreamedReply | DelegatedReply;
+
 export const UTF8_TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
+
+export const JSON_TYPE: RawHeaders = ['Content-Type', 'application/json'];
 
 export const RETRY: RawHeaders = ['Retry-After', '1'];
 
@@ -104,9 +129,14 @@ const ALLOWED = `Authorization, Content-Type, If-Match, If-None-Match, Last-Even
 const NAMES = /^[\w-]+(?:, ?[\w-]+)*$/;
 
 /** Returns the CORS headers for `origin`, or none if the request has no origin. */
-export function corsHeaders(origin: string | undefined): RawHeaders {
+function corsHeaders(origin: string | undefined): RawHeaders {
   if (origin === undefined) return [];
   return ['Access-Control-Allow-Origin', origin, 'Access-Control-Expose-Headers', EXPOSED, 'Vary', 'Origin'];
+}
+
+/** Leaves the CORS headers out of the response to this request, so that other sites' pages can't read it. */
+export function withoutCors(req: IncomingMessage): void {
+  delete req.headers.origin;
 }
 
 /**
@@ -190,20 +220,9 @@ export function replyText(res: ServerResponse, status: number, text: string, hea
   const isRetryable = status === 429 || status >= 500;
   if (isRetryable && res.req.method === 'GET' && res.req.headers.accept === EVENT_STREAM_TYPE) {
     const stream = Buffer.concat([Buffer.from(`: ${status} ${text}\n`), formatRetry(retryMs(headers))]);
-    return reply(res, 200, stream, [...STREAM_HEADERS, ...withDefaultCode(status, headers)]);
+    return replyBytes(res, 200, stream, [...STREAM_HEADERS, ...withDefaultCode(status, headers)]);
   }
-  reply(res, status, Buffer.from(text), [...UTF8_TEXT, ...headers]);
-}
-
-/** Like `replyText`, for a code that isn't the default of its status. */
-export function replyRefusal(res: ServerResponse, code: RefusalCode, text: string): void {
-  replyText(res, statusOfCode(code), text, codeHeader(code));
-}
-
-const JSON_HEADERS: RawHeaders = ['Content-Type', 'application/json'];
-
-export function replyJson(res: ServerResponse, status: number, body: object, headers: RawHeaders = []): void {
-  reply(res, status, Buffer.from(JSON.stringify(body)), [...JSON_HEADERS, ...headers]);
+  replyBytes(res, status, Buffer.from(text), [...UTF8_TEXT, ...headers]);
 }
 
 function retryMs(headers: RawHeaders): number {
@@ -212,7 +231,7 @@ function retryMs(headers: RawHeaders): number {
 }
 
 /** Sends a response, without the body for HEAD. Does nothing if the headers were already sent or the client is gone. */
-export function reply(res: ServerResponse, status: number, body: Uint8Array, headers: RawHeaders): void {
+function replyBytes(res: ServerResponse, status: number, body: Uint8Array, headers: RawHeaders): void {
   if (res.headersSent || res.destroyed) return;
   const all = [...BASE_HEADERS, ...withDefaultCode(status, headers), ...corsHeaders(res.req.headers.origin)];
   all.push('Content-Length', String(body.byteLength));
@@ -220,6 +239,36 @@ export function reply(res: ServerResponse, status: number, body: Uint8Array, hea
   if (res.req.method === 'HEAD') res.end();
   else res.end(body);
 }
+
+/** Does nothing if the headers were already sent or the client is gone. */
+export function sendReply(res: ServerResponse, reply: Reply): void | Promise<void> {
+  if ('body' in reply) return replyBytes(res, reply.status, reply.body, reply.headers);
+  if ('text' in reply) return replyText(res, reply.status, reply.text, reply.headers);
+  if (res.headersSent || res.destroyed) return;
+  const cors = corsHeaders(res.req.headers.origin);
+  if ('respond' in reply) {
+    for (const [name, value] of pairsOf([...BASE_HEADERS, ...cors])) res.setHeader(name, value);
+    return reply.respond(res);
+  }
+  res.writeHead(reply.status, [...BASE_HEADERS, ...reply.headers, ...cors]);
+  if (res.req.method === 'HEAD') res.end();
+  else reply.writeBody(res);
+}
+
+export function textReply(status: number, text: string, headers: RawHeaders = []): TextReply {
+  return { status, headers, text };
+}
+
+/** Like `textReply`, for a code that isn't the default of its status. */
+export function refusalReply(code: RefusalCode, text: string): TextReply {
+  return textReply(statusOfCode(code), text, codeHeader(code));
+}
+
+export function jsonReply(status: number, body: object, headers: RawHeaders = []): HttpReply {
+  return { status, headers: [...JSON_TYPE, ...headers], body: Buffer.from(JSON.stringify(body)) };
+}
+
+export const NOT_FOUND: TextReply = textReply(404, 'Not found');
 
 /** Logs an internal error with the request's method and path. The client only sees a generic 500. */
 export function logFailure(
@@ -236,28 +285,22 @@ export const REMOVED = 'This node was removed from its cluster and no longer rec
 /** Retry-After for a removed node, in seconds. The node stays unavailable until it is restarted. */
 export const REMOVED_FOR_S = 10;
 
-export function replyRemoved(res: ServerResponse): void {
-  replyText(res, 503, REMOVED, ['Retry-After', String(REMOVED_FOR_S)]);
-}
+export const REMOVED_REPLY: TextReply = textReply(503, REMOVED, ['Retry-After', String(REMOVED_FOR_S)]);
+
+export const DRAINING_REPLY: TextReply = textReply(503, 'Shutting down', [...RETRY, 'Connection', 'close']);
 
 /** Redirects a client to the node that replaced this one. A 307 preserves the method and body. */
-export function redirect(res: ServerResponse, successor: HostPort, { path, query }: RequestTarget): void {
-  const url = `${schemeOf(res.req)}://${formatHostPort(successor)}${path}${query === '' ? '' : `?${query}`}`;
-  replyText(res, 307, 'This node has been replaced by another node', ['Location', url]);
+export function redirectReply(req: IncomingMessage, successor: HostPort, { path, query }: RequestTarget): TextReply {
+  const url = `${schemeOf(req)}://${formatHostPort(successor)}${path}${query === '' ? '' : `?${query}`}`;
+  return textReply(307, 'This node has been replaced by another node', ['Location', url]);
 }
 
-export function replyDraining(res: ServerResponse): void {
-  replyText(res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
+/** A 405 must list the allowed methods (RFC 9110 section 15.5.6). */
+export function methodNotAllowed(methods: readonly string[]): TextReply {
+  const allow = methods.join(', ');
+  return textReply(405, `Method not allowed; allowed: ${allow}`, ['Allow', allow]);
 }
-
-/** The Allow header of read-only routes. */
-export const READ_METHODS = 'GET, HEAD, OPTIONS';
 
 export function isRead({ method }: IncomingMessage): boolean {
   return method === 'GET' || method === 'HEAD';
-}
-
-/** Responds with 405 and lists the allowed methods (RFC 9110 section 15.5.6). */
-export function replyMethodNotAllowed(res: ServerResponse, allow: string): void {
-  replyText(res, 405, `Method not allowed; allowed: ${allow}`, ['Allow', allow]);
 }

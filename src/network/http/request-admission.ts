@@ -11,7 +11,7 @@ import type { Clock, Counter, Ports } from '../../ports/ports.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../ports/timers.js';
 import { digestOf, shownToken } from './admin-access.js';
 import { forwardedAddress, type ProxyOptions, type TrustedProxies, trustedProxiesOf } from './forwarding.js';
-import { type PeerReply, rawResponse, replyDraining, replyText } from './replies.js';
+import { DRAINING_REPLY, type PeerReply, rawResponse, replyText, sendReply } from './replies.js';
 
 /**
  * Returns the address that a client's limits are tracked under. IPv6 clients are grouped by /64, because each client
@@ -147,12 +147,6 @@ function limitOf({ rateLimit }: AdmissionOptions, allowance: Allowance): RateLim
   return { perSecond, burst: Math.max(1, perSecond * 2), isLoopbackFree: !rateLimit };
 }
 
-/** Returns how many client requests per second the sender of `req` may make, or `null` if it has no limit. */
-export function rateLimitFor(req: IncomingMessage, options: AdmissionOptions): number | null {
-  const { perSecond, isLoopbackFree } = limitOf(options, 'clients');
-  return isLoopbackFree && isLoopback(clientAddress(req, trustedProxiesOf(options))) ? null : perSecond;
-}
-
 /** Authorizes peers by their TLS certificate. Each method returns the reason for rejection, or `undefined`. */
 export interface PeerCertificates {
   whyUntrusted(socket: Socket): string | undefined;
@@ -167,6 +161,7 @@ export interface PeerCertificates {
 export class RequestAdmission {
   readonly state: Pick<OwnState, 'now'>;
   readonly #limiters: Readonly<Record<Allowance, RateLimiter>>;
+  readonly #clientLimit: RateLimit;
   readonly #peers: RateLimiter;
   readonly #proxies: TrustedProxies;
   readonly #hasDefaultLimits: boolean;
@@ -195,8 +190,9 @@ export class RequestAdmission {
       'repram_rate_limited_requests_total',
       'Client requests rejected by the rate limit.',
     );
+    this.#clientLimit = limitOf(options, 'clients');
     this.#limiters = {
-      clients: new RateLimiter(clock, limitOf(options, 'clients'), { limited, forgotten }),
+      clients: new RateLimiter(clock, this.#clientLimit, { limited, forgotten }),
       operators: new RateLimiter(clock, limitOf(options, 'operators'), { limited, forgotten }),
     };
     this.#peers = new RateLimiter(clock, PEER_LIMIT, {
@@ -208,7 +204,7 @@ export class RequestAdmission {
   /** Returns true if a client request is admitted. Otherwise sends the error response and returns false. */
   admitClient(req: IncomingMessage, res: ServerResponse, allowance: Allowance = 'clients'): boolean {
     if (this.state.now.isDraining) {
-      replyDraining(res);
+      void sendReply(res, DRAINING_REPLY);
       return false;
     }
     return this.admitEvenIfDraining(req, res, allowance);
@@ -285,6 +281,12 @@ export class RequestAdmission {
   /** Charges one session call to the client's rate limit. Returns false if the limit is exceeded. */
   admitCall(address: string): boolean {
     return this.#limiters.clients.take(address);
+  }
+
+  /** Returns how many client requests per second the sender of `req` may make, or `null` if it has no limit. */
+  rateLimitFor(req: IncomingMessage): number | null {
+    const { perSecond, isLoopbackFree } = this.#clientLimit;
+    return isLoopbackFree && isLoopback(this.addressOf(req)) ? null : perSecond;
   }
 
   /** The longest a rate-limited client has to wait before retrying. */

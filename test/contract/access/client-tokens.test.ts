@@ -174,10 +174,10 @@ test('removing a token from the file revokes it and closes its streams, without 
 test('a request is no longer tracked once its connection has closed', async () => {
   const config = { clientToken: WRITER, clientTokensFile: undefined, clusterSecrets: [] };
   const tokens = await ClientTokens.open(config, systemFiles);
-  const access = new ClientAccess(tokens, {});
+  const access = new ClientAccess(tokens);
   const holderOf = vi.spyOn(tokens, 'holderOf');
   const server = new HttpServer();
-  const admit: RequestHandler = (req, res) => void access.admit(req, res, '/v1/watch');
+  const admit: RequestHandler = (req, res) => void access.admit(req, res, '/v1/watch', 'read');
   const handlers = { request: admit, expectation: admit, unknownExpectation: admit };
   const connection = await RawConnection.open(await server.listen(0, '127.0.0.1', () => handlers));
   try {

@@ -4,16 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RootRelay } from '../../../src/api/admin/root-relay.js';
-import { PageRoutes } from '../../../src/api/monitoring/page-routes.js';
 import { CLUSTER_PATHS } from '../../../src/api/openapi/cluster.js';
 import { JOB_PATHS } from '../../../src/api/openapi/jobs.js';
 import { STATE_PATHS } from '../../../src/api/openapi/state.js';
 import { valuePaths } from '../../../src/api/openapi/values.js';
+import { PortGuard } from '../../../src/api/routing/port-guard.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { Jobs } from '../../../src/jobs/jobs.js';
 import { BodyReader } from '../../../src/network/http/bodies.js';
-import { RequestAdmission } from '../../../src/network/http/request-admission.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { RootRefresher } from '../../../src/omega/refresher.js';
 import { RootListHolder } from '../../../src/omega/root-list.js';
@@ -467,8 +466,7 @@ describe('responses match the description for', () => {
     const fail = (): never => {
       throw new Error('a simulated error');
     };
-    for (const method of ['admitClient', 'admitEvenIfDraining']) answerWith(RequestAdmission.prototype, method, fail);
-    answerWith(PageRoutes.prototype, 'serves', fail);
+    answerWith(PortGuard.prototype, 'admit', fail);
     await callAll(scripted.port, 500);
   });
 

@@ -1,8 +1,8 @@
 import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
-import { replyToBadBody } from '../../../src/api/data/data-routes.js';
 import { MAX_VALUE_BYTES } from '../../../src/basics/limits.js';
-import { BodyReader, MAX_STALL_MS } from '../../../src/network/http/bodies.js';
+import { BodyReader, badBodyReply, MAX_STALL_MS } from '../../../src/network/http/bodies.js';
+import { sendReply } from '../../../src/network/http/replies.js';
 import { listening } from '../../support/listening.js';
 import { ReadableMetrics } from '../../support/ports.js';
 import { VirtualClock } from '../../support/virtual-clock.js';
@@ -14,7 +14,7 @@ test('a stalled body gets a 408, and its connection is closed', async () => {
   const bodies = new BodyReader({ clock, metrics: new ReadableMetrics() }, { trustProxy: false });
   const server = createServer(async (req, res) => {
     const body = await bodies.read(req, MAX_VALUE_BYTES, 'clients');
-    if (!body.ok) replyToBadBody(res, body.reason, MAX_VALUE_BYTES);
+    if (!body.ok) sendReply(res, badBodyReply(body.reason, MAX_VALUE_BYTES));
   });
   onTestFinished(() => void server.close());
   const connection = await RawConnection.open(await listening(server));

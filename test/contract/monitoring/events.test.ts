@@ -12,6 +12,7 @@ import {
 } from '../../../src/api/monitoring/event-routes.js';
 import type { NodeConfig } from '../../../src/config/node-config.js';
 import { UnreadAnswers } from '../../../src/network/http/answers.js';
+import { sendReply } from '../../../src/network/http/replies.js';
 import { createHttpRequest, createHttpStreams } from '../../../src/network/requests/http.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { FULL_BUDGETS } from '../../../src/ports/budgets.js';
@@ -276,7 +277,7 @@ describe('a stream', () => {
       trustProxy: false,
       unread: new UnreadAnswers({ clock, metrics }, { trustProxy: false }),
     });
-    const server = createServer((req, res) => routes.handle(req, res, ''));
+    const server = createServer((req, res) => sendReply(res, routes.stream({ req, query: '' })));
     onTestFinished(() => void server.close());
     return { clock, metrics, events, port: await listening(server) };
   }

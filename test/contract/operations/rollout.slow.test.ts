@@ -1,7 +1,5 @@
-import { once } from 'node:events';
-import { createServer } from 'node:http';
 import { afterEach, expect, test } from 'vitest';
-import { rolloutRoutes } from '../../../src/api/admin/rollout-routes.js';
+import { nextToRestart } from '../../../src/api/admin/rollout-routes.js';
 import { ApiClient } from '../../../src/api/client/api-client.js';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
 import { closedPort } from '../../support/closed-port.js';
@@ -77,16 +75,12 @@ test('`next` is not ok while the node is stopping or the cluster is merging', as
     cluster: { state: { now }, repair, quorums: { replication: 3 } },
     operations: { nodes: async () => nodes, all: () => [] },
   };
-  const { READ } = rolloutRoutes({ core })['/v1/cluster/next'];
-  const server = createServer((req, res) => READ({ req, res })).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const next = async () => JSON.parse((await ask(server.address().port, 'GET', '/')).body.toString());
+  const next = async () => JSON.parse((await nextToRestart({ core })).body.toString());
   expect(await next()).toMatchObject({ ok: true });
   repair.isMerging = true;
   expect(await next()).toMatchObject({ ok: false, detail: expect.stringContaining('have just merged') });
   now.isDraining = true;
   expect(await next()).toEqual({ ok: false, detail: 'the node you asked is shutting down', cluster_id: 'c1' });
-  server.close();
 });
 
 test("a node that cannot fit the cluster's values is not ready, but stays ready if it fills up later", async () => {

@@ -9,6 +9,7 @@ import { REFUSALS } from '../../../src/api/openapi/elements.js';
 import { JOB_PATHS } from '../../../src/api/openapi/jobs.js';
 import { STATE_PATHS } from '../../../src/api/openapi/state.js';
 import { valuePaths } from '../../../src/api/openapi/values.js';
+import { listedRoutes } from '../../../src/api/routing/route-lookup.js';
 import { DATA_PREFIX, DEADLINE_HEADER, REQUEST_ID_HEADER, TTL_HEADER } from '../../../src/contract/http-api.js';
 import { expectGenerated } from '../../support/manual.js';
 import { code, codes, paragraph, table, unique } from '../../support/markdown.js';
@@ -35,7 +36,8 @@ interface Call extends Operation {
 
 function describedCalls(): Call[] {
   const config = configOf({});
-  const routes = [valuePaths(config), JOB_PATHS, STATE_PATHS, CLUSTER_PATHS].flatMap(Object.keys);
+  const order = [valuePaths(config), JOB_PATHS, STATE_PATHS, CLUSTER_PATHS].flatMap(Object.keys);
+  const routes = listedRoutes(config).toSorted((a, b) => order.indexOf(a.path) - order.indexOf(b.path));
   const paths = describeApi(config, routes)['paths'] as Record<string, Record<string, Operation | string>>;
   return Object.entries(paths).flatMap(([path, item]) =>
     Object.entries(item).flatMap(([method, part]) =>

@@ -2,11 +2,11 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { JOB_CALLS } from '../../../src/api/calls/job-calls.js';
-import { isJobPath, isSharedPath } from '../../../src/api/calls/paths.js';
+import { JOB_BY_PATH, JOB_CALLS } from '../../../src/api/calls/job-calls.js';
 import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from '../../../src/api/calls/value-calls.js';
 import { PlainRoutes } from '../../../src/api/data/data-routes.js';
 import { valuePaths } from '../../../src/api/openapi/values.js';
+import { ROUTES } from '../../../src/api/routing/routes.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { OPERATIONS } from '../../../src/contract/session-format.js';
@@ -129,7 +129,7 @@ const OUTCOMES = { 200: 'ok', 201: 'ok', 400: 'invalid', 401: 'denied', 404: 'un
 
 /** The routes outside the two tables. They are counted under the last part of their path. */
 const OTHER_ROUTES = Object.entries(valuePaths(defaultConfig()))
-  .filter(([path]) => isSharedPath(path) && !isJobPath(path) && !path.startsWith('/v1/data'))
+  .filter(([path]) => ROUTES[path]?.kind === 'data' && !JOB_BY_PATH.has(path) && !path.startsWith('/v1/data'))
   .map(([path, { get }]) => [path.split('/').at(-1), path, byFetch(get ? 'GET' : 'POST', path)]);
 
 test.each([

@@ -354,9 +354,9 @@ export class SimNode implements SimHost {
     this.core.autoRemoval.start();
   }
 
-  answer({ path, headers, body, address = '', ip }: HostRequest): HostAnswer | Promise<HostAnswer> {
+  answer({ path, headers, body, address = '', ip }: HostRequest, isOutsider = false): HostAnswer | Promise<HostAnswer> {
     const route = path === MESSAGE_PATH || path === REPLICA_PATH ? path : BOOTSTRAP_PATH;
-    return this.#peers.answer(route, body, signatureIn(headers), 0, { address, ip, headers });
+    return this.#peers.answer(route, body, signatureIn(headers), 0, { address, ip, headers, isOutsider });
   }
 
   async put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus> {

@@ -2,6 +2,7 @@ import { EventEmitter } from 'node:events';
 import { beforeEach, expect, it, type Mock, vi } from 'vitest';
 import { RefusedNode } from '../../../src/api/parts/refused-node.js';
 import { PortGuard } from '../../../src/api/routing/port-guard.js';
+import { ROUTES } from '../../../src/api/routing/routes.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { OwnState } from '../../../src/gossip/state/own-state.js';
 import { PrometheusMetrics } from '../../../src/runtime/metrics.js';
@@ -110,9 +111,10 @@ it("doesn't let a slow resolver delay a dial-back", async () => {
   start({ ...JOINER, clusterSecrets: [] });
   reachability.isOpen = true;
   resolveName.mockReturnValue(new Promise(() => undefined));
-  const outcome = guard.admit({ headers: {}, socket: socketAt('192.168.1.3') }, {}, '/v1/gossip/message');
+  const path = '/v1/gossip/message';
+  const outcome = guard.admit({ headers: {}, socket: socketAt('192.168.1.3') }, {}, path, ROUTES[path]);
   await clock.run(500);
-  expect(await outcome).toBe(true);
+  expect(await outcome).toBe('outsider');
 });
 
 it('makes neighbours retry while a node without a secret starts, but not once it is in a cluster', () => {

@@ -6,7 +6,6 @@ import {
   type Allowance,
   clientAddress,
   RequestAdmission,
-  rateLimitFor,
 } from '../../../../src/network/http/request-admission.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
@@ -36,7 +35,7 @@ function limitsOf(remote: string, given: Partial<AdmissionOptions> = {}, headers
   const { gate, options } = gateWith(given);
   const req = fakeRequest(headers, remote);
   const address = clientAddress(req, trustedProxiesOf(options));
-  return { burst: admitted(() => gate.admitCall(address)), shown: rateLimitFor(req, options) };
+  return { burst: admitted(() => gate.admitCall(address)), shown: gate.rateLimitFor(req) };
 }
 
 /** Sends a token that gets 403. Returns false if the request got 429 instead. */
