@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { COMPILER, install, ROOT } from './lib/prepare.mjs';
 
 const PAGE = 'CONTRIBUTING.md';
-const RECIPES = ['A first change', 'Adding a call'];
+const RECIPES = ['A first change', 'Adding a route', 'Adding a call'];
 
 const args = process.argv.slice(2);
 if (args.length > 0) {
