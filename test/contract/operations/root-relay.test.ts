@@ -3,6 +3,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, expect, test } from 'vitest';
 import { RootRelay } from '../../../src/api/admin/root-relay.js';
 import type { MemberTable } from '../../../src/gossip/peers/member-table.js';
+import { sendReply, textReply } from '../../../src/network/http/replies.js';
 import { closedPort } from '../../support/closed-port.js';
 import { listening } from '../../support/listening.js';
 import { ReadableMetrics } from '../../support/ports.js';
@@ -42,8 +43,12 @@ function volunteer(
     rootAddressOf: () => at(subject),
   } as unknown as MemberTable);
   return serve(async (req, res) => {
-    if (req.method !== 'GET') return relay.pass(req, res, { body: Buffer.from(await text(req)), subject: 'r' });
-    if (!(await relay.follow(req, res, req.url?.slice(1) ?? ''))) res.end('own copy');
+    const request = { req, res };
+    const reply =
+      req.method === 'GET'
+        ? await relay.follow(request, req.url?.slice(1) ?? '')
+        : await relay.pass(request, { body: Buffer.from(await text(req)), subject: 'r' });
+    sendReply(res, reply ?? textReply(200, 'own copy'));
   });
 }
 
