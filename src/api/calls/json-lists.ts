@@ -5,6 +5,7 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 /** Parses a body such as `{"keys":[…]}`. Returns `undefined` unless the list is its only field. */
 export function listIn(body: Uint8Array, name: string): readonly unknown[] | undefined {
-  const { [name]: items, ...others }: JsonObject = orElse(() => JSON.parse(UTF8.decode(body)), undefined) ?? {};
+  const json: JsonObject | undefined = orElse(() => JSON.parse(UTF8.decode(body)), undefined);
+  const { [name]: items, ...others } = json ?? {};
   return Array.isArray(items) && Object.keys(others).length === 0 ? items : undefined;
 }

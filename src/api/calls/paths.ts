@@ -8,7 +8,6 @@ export const OPENAPI_PATH = '/v1/openapi.json';
 export const MCP_PATH = '/mcp';
 export const EVENTS_PATH = '/v1/events';
 export const KEYS_PATH = '/v1/keys';
-export const LOCKS_PATH = '/v1/locks';
 export const READ_PATH = '/v1/read';
 export const WATCH_PATH = '/v1/watch';
 export const INCREMENT_PATH = '/v1/increment';

@@ -35,7 +35,7 @@ export async function* lockList(
   const locks: string[] = [];
   const page = (next?: string): Buffer =>
     Buffer.from(`{"locks":[${locks.join(',')}]${next === undefined ? '' : `,"next_cursor":${JSON.stringify(next)}`}}`);
-  let length: number = 0;
+  let length = 0;
   let last: string | undefined;
   for await (const { key, lock } of search(source ?? ownSource(core.store), prefixes, start)) {
     const isFull = locks.length >= Math.min(limit, MAX_LOCKS) || length >= PAGE_LENGTH;

@@ -9,6 +9,7 @@ import {
   DATA_PREFIX,
   DEFAULT_TTL_SECONDS,
   FENCE_HEADER,
+  LOCKS_PATH,
   ORIGINAL_TTL_HEADER,
   REMAINING_TTL_HEADER,
   SIZE_HEADER,
@@ -17,7 +18,7 @@ import {
   WEAK_HEADER,
 } from '../../contract/http-api.js';
 import { MAX_INLINE_BYTES } from '../calls/inline-values.js';
-import { KEYS_PATH, LOCKS_PATH, READ_PATH, WATCH_PATH } from '../calls/paths.js';
+import { KEYS_PATH, READ_PATH, WATCH_PATH } from '../calls/paths.js';
 import { ABOUT_EXACT } from '../calls/ttls.js';
 import type { VALUE_CALLS } from '../calls/value-calls.js';
 import { CONSISTENCIES, WAIT_FORM } from '../data/data-routes.js';

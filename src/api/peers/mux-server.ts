@@ -99,11 +99,7 @@ export class MuxServer extends WebSocketEndpoint {
   protected opened({ ws, req, socket }: Opened): void {
     const address = clientAddress(req, this.#proxies);
     socket.setTimeout(IDLE_TIMEOUT_MS, () => ws.terminate());
-    const unused = this.#open.size >= MAX_MUXES && this.#unused;
-    if (unused) {
-      this.#open.delete(unused);
-      unused.terminate();
-    }
+    if (this.#open.size >= MAX_MUXES) this.#makeRoom();
     this.#used(ws);
     ws.on('error', () => this.#counters.repram_mux_faults_total.inc());
     ws.on('close', () => this.#open.delete(ws));
@@ -145,6 +141,13 @@ export class MuxServer extends WebSocketEndpoint {
   #used(ws: WebSocket): void {
     this.#open.delete(ws);
     this.#open.set(ws, performance.now());
+  }
+
+  #makeRoom(): void {
+    const unused = this.#unused;
+    if (unused === undefined) return;
+    this.#open.delete(unused);
+    unused.terminate();
   }
 
   /** The WebSocket to evict if there is no room for a new one. */

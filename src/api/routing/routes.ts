@@ -5,7 +5,7 @@ import {
   MAX_TOKEN_TEXT_BYTES,
   MAX_VALUE_BYTES,
 } from '../../basics/limits.js';
-import { CHANGE_PATH, HEALTH_PATH, READY_PATH } from '../../contract/http-api.js';
+import { CHANGE_PATH, HEALTH_PATH, LOCKS_PATH, READY_PATH } from '../../contract/http-api.js';
 import { SESSION_PATH } from '../../contract/session-format.js';
 import { MAX_TASK_BYTES } from '../../jobs/calls.js';
 import {
@@ -49,7 +49,6 @@ import {
   EVENTS_PATH,
   KEYS_PATH,
   LIVE_PATH,
-  LOCKS_PATH,
   MCP_PATH,
   METRICS_PATH,
   OPENAPI_PATH,

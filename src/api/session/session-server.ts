@@ -182,12 +182,15 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   }
 
   #add(session: Session): void {
-    const unused = this.#open.size >= MAX_SESSIONS && this.#unused;
-    if (unused) {
-      this.#open.delete(unused);
-      unused.cut();
-    }
+    if (this.#open.size >= MAX_SESSIONS) this.#makeRoom();
     this.#open.add(session);
+  }
+
+  #makeRoom(): void {
+    const unused = this.#unused;
+    if (unused === undefined) return;
+    this.#open.delete(unused);
+    unused.cut();
   }
 
   /** The longest-idle session, which is closed if a new session needs room. */
