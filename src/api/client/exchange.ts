@@ -1,4 +1,5 @@
 import { durationText } from '../../basics/duration.js';
+import { NO_BYTES } from '../../basics/entry.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { isName, printable } from '../../basics/text.js';
@@ -118,7 +119,7 @@ export function expectNode(url: string, answer: Head & { readonly body: unknown 
   if (STORED.includes(status))
     throw new RepramError('REQUEST_FAILED', unidentifiedText(url, status), { meta: { url, code: 'proxy_failed' } });
   const who = `${url} is not a REPRAM node: it`;
-  const words = refusalText(who, status, status >= 400 && body instanceof Uint8Array ? body : new Uint8Array(0));
+  const words = refusalText(who, status, status >= 400 && body instanceof Uint8Array ? body : NO_BYTES);
   const code = status < 500 ? 'not_a_node' : 'proxy_failed';
   const meta = status === 429 || status >= 500 ? { url, status, code } : { url, code };
   throw new RepramError('REQUEST_FAILED', printable(words) + (status >= 400 ? PROXY_HINT : ''), { meta });

@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../basics/entry.js';
 import type { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { readableBytes } from '../../client/entry.js';
@@ -249,7 +250,7 @@ export async function runWaitForTask(io: CliIo, name: string, id: string, flags:
     throw hasCode(error, 'task_not_found') ? noTask(name, id) : error;
   });
   if (task === undefined) throw notFound(`task ${quoted(id)} has not ended yet`, 'timed_out');
-  const bytes = task.result?.bytes() ?? new Uint8Array(0);
+  const bytes = task.result?.bytes() ?? NO_BYTES;
   if (isEncrypted(bytes)) throw secretNeeded(`${name}/${id}`);
   await printResult(io, flags, outcomeOf(task), bytes);
   // Keep the shell prompt off the result's last line.

@@ -7,6 +7,7 @@ import type { Agent } from 'node:http';
 import type { Socket } from 'node:net';
 import { type RawData, WebSocket } from 'ws';
 import { formatHostPort, type HostPort } from '../../basics/address.js';
+import { NO_BYTES } from '../../basics/entry.js';
 import { Masking } from '../../client/masking.js';
 import { MAX_WAITING_MESSAGES } from '../../gossip/peers/sender.js';
 import { type QuestionClock, Questions, Silence } from '../../ports/questions.js';
@@ -233,8 +234,6 @@ const AWAKE_CLOCK: QuestionClock = {
   },
 };
 
-const NO_BODY = new Uint8Array(0);
-
 interface Posted {
   readonly keepBytes: number;
   readonly followsProgress: boolean;
@@ -371,7 +370,7 @@ export class Mux {
     if (post === undefined) return;
     this.#responseMs += (performance.now() - post.sinceMs - this.#responseMs) / 8;
     const { keepBytes } = post.note;
-    this.#posted.settle(id, { answer: { status, headers, body: body.byteLength <= keepBytes ? body : NO_BODY } });
+    this.#posted.settle(id, { answer: { status, headers, body: body.byteLength <= keepBytes ? body : NO_BYTES } });
   }
 
   #lose(): void {
