@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { formatHostPort, type HostPort, sameHostPort } from '../../basics/address.js';
 import { setNewest } from '../../basics/bounded.js';
+import { NO_BYTES } from '../../basics/entry.js';
 import { ERROR_HEADER } from '../../contract/http-api.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
 import { JSON_TYPE, type RawHeaders, RETRY, type Reply, textReply } from '../../network/http/replies.js';
@@ -25,7 +26,6 @@ const MAX_STARTED = 64;
 
 const PASSED_BACK = ['Location', 'Retry-After', 'WWW-Authenticate', ERROR_HEADER];
 const ONLY_ROOTS = 'Only a root can run this command';
-const NO_BODY = new Uint8Array(0);
 
 interface Command {
   readonly body?: Uint8Array;
@@ -59,7 +59,7 @@ export class RootRelay {
   }
 
   /** Returns a root's response. Tries the next root only if the request surely wasn't delivered. */
-  async pass({ req, res }: RouteRequest, { body = NO_BODY, subject }: Command = {}): Promise<Reply | undefined> {
+  async pass({ req, res }: RouteRequest, { body = NO_BYTES, subject }: Command = {}): Promise<Reply | undefined> {
     if (req.headers.via?.includes(VIA)) {
       return textReply(503, 'This node is not a root on its own root list. Nothing was changed', RETRY);
     }
@@ -89,7 +89,7 @@ export class RootRelay {
   async follow({ req }: RouteRequest, operationId: string): Promise<Reply | undefined> {
     const root = this.#started.get(operationId);
     if (root === undefined || req.method !== 'GET' || req.headers.via?.includes(VIA)) return undefined;
-    const answer = await this.#send(root, req, NO_BODY, READ_MS);
+    const answer = await this.#send(root, req, NO_BYTES, READ_MS);
     if (typeof answer === 'string') this.#started.delete(operationId);
     return typeof answer === 'string' || answer.status !== 200 ? undefined : replyWith(answer);
   }

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { NO_BYTES } from '../../basics/entry.js';
 import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import type { Scope } from '../../config/scope.js';
 import { OPERATIONS } from '../../contract/session-format.js';
@@ -170,7 +171,7 @@ async function keepLease(
   const outcome = await context.run({ ...call, kind: 'renew', leaseSeconds, isFinished: true });
   if (outcome.kind !== 'leased') return failure(outcome);
   // Nobody has asked for the result.
-  if (outcome.resultSeconds === 0) return finish(call, { ...context, data: new Uint8Array(0) });
+  if (outcome.resultSeconds === 0) return finish(call, { ...context, data: NO_BYTES });
   const why = isOverShare ? 'your address has used its share of the storage' : 'the nodes are full';
   const advice = `You keep the task for ${leaseSecondsOf(outcome)} more seconds. Repeat this call until it succeeds`;
   return { ...refusal('no_room_for_result', `No room for the result yet: ${why}. ${advice}`), retryAfter: 1 };

@@ -8,7 +8,6 @@ import { type ChangeOutcome, type Condition, KEEP_TTL } from '../../wire/conditi
 import type { CallCore, ChangeRequest } from './value-calls.js';
 
 /** The value of a change that takes none. */
-export const NO_VALUE: Uint8Array = new Uint8Array(0);
 
 const THAWING: ChangeOutcome = { kind: 'undecided', why: JUST_RESUMED };
 

@@ -1,4 +1,5 @@
 // Parses the body of `POST /v1/change`.
+import { NO_BYTES } from '../../basics/entry.js';
 import { ifMatching } from '../../network/http/conditions.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { accept, refuse } from '../../runtime/text.js';
@@ -7,7 +8,6 @@ import { isClientKey, isJsonObject, type JsonObject } from '../../wire/fields.js
 import { listIn } from './json-lists.js';
 import { type Checked, readTtl } from './ttls.js';
 import { CACHE_PUT, type ChangeRequest, VALUE_CALLS } from './value-calls.js';
-import { NO_VALUE } from './value-changes.js';
 import { INVALID_KEY, ttlRuleOf } from './value-checks.js';
 
 export const MAX_LIST_CHANGES = 1000;
@@ -54,7 +54,7 @@ function changeIn(item: JsonObject, range: TtlRange): Checked<ListedChange> {
 function deleteIn(key: string, { if_match: tags }: JsonObject, marks: Condition): Checked<ListedChange> {
   const match = tags === undefined ? accept({}) : ifMatching(typeof tags === 'string' ? tags : '');
   if (!match.ok) return match;
-  return accept({ call: VALUE_CALLS.delete, key, value: NO_VALUE, ttl: 0, condition: { ...match.value, ...marks } });
+  return accept({ call: VALUE_CALLS.delete, key, value: NO_BYTES, ttl: 0, condition: { ...match.value, ...marks } });
 }
 
 function writeIn(

@@ -66,7 +66,6 @@ import { attemptOf, requestIdIn } from '../calls/repeats.js';
 import type { LaterReply, RouteRequest } from '../calls/route-request.js';
 import { type Checked, readTtl } from '../calls/ttls.js';
 import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
-import { NO_VALUE } from '../calls/value-changes.js';
 import {
   type AnyRead,
   busy,
@@ -263,7 +262,7 @@ export class DataRoutes {
     const { req, res, query, subject: key } = request;
     const attempt = { ...attemptOf(req.headers, query), mayFailOver: mayFailOverIn(query) };
     const address = this.#parts.admission.addressOf(req);
-    const value = call.takesValue ? await request.body() : NO_VALUE;
+    const value = call.takesValue ? await request.body() : NO_BYTES;
     const asked = { call, key, value, ttl, condition, isForced, attempt, address };
     const reply = await new Promise<HttpReply>((resolve, reject) => {
       this.#parts.changes.start(asked, undefined, (answer, written) => {

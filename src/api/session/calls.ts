@@ -1,4 +1,4 @@
-import type { Entry } from '../../basics/entry.js';
+import { type Entry, NO_BYTES } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import {
   BY_HTTP,
@@ -33,7 +33,7 @@ import {
   type Ttl,
   type ValueCall,
 } from '../calls/value-calls.js';
-import { NO_VALUE, type ValueChanges } from '../calls/value-changes.js';
+import type { ValueChanges } from '../calls/value-changes.js';
 import {
   type AnyRead,
   busy,
@@ -414,7 +414,7 @@ function changeIn(call: DecodedCall, { takesValue }: ChangeCall): Parsed<Session
   const end = takesValue ? body.indexOf(LINE_FEED) : body.length;
   if (end < 0) return refused('Invalid condition: must be followed by a line feed');
   // Copy the value, because a slice would keep the whole message in memory.
-  const value = takesValue ? Buffer.from(body.subarray(end + 1)) : NO_VALUE;
+  const value = takesValue ? Buffer.from(body.subarray(end + 1)) : NO_BYTES;
   const text = body.toString('latin1', 0, end);
   if (text === '' && !takesValue) return accept({ condition: isData ? { isData } : {}, value });
   const condition = text === IF_ABSENT ? accept({ ...NOTHING_THERE, ...(isInLine && { isInLine }) }) : ifMatching(text);
