@@ -7,8 +7,6 @@ import type { WriteOutcome } from '../../replication/writes/writer.js';
 import { type ChangeOutcome, type Condition, KEEP_TTL } from '../../wire/conditional-change.js';
 import type { CallCore, ChangeRequest } from './value-calls.js';
 
-/** The value of a change that takes none. */
-
 const THAWING: ChangeOutcome = { kind: 'undecided', why: JUST_RESUMED };
 
 type Ending = WriteOutcome | ChangeOutcome | ChangeAnswer;
