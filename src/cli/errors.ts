@@ -151,8 +151,8 @@ export function messageOf(error: unknown): string {
 function translated(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
   // A proxy's 4xx and an unreadable 200 count as no answer. Otherwise they would exit like a missing key.
-  const isRefusal = error instanceof Refused && isClearRefusal(error);
-  const status = error instanceof OutcomeUnknown ? UNKNOWN : isRefusal ? error.status : undefined;
+  const refusedWith = error instanceof Refused && isClearRefusal(error) ? error.status : undefined;
+  const status = error instanceof OutcomeUnknown ? UNKNOWN : refusedWith;
   const meta = status === undefined ? {} : { status };
   return new RepramError(error instanceof BadUsage ? 'BAD_USAGE' : 'REQUEST_FAILED', error.message, {
     meta,

@@ -170,7 +170,8 @@ function resultOf(answer: ToolAnswer): CallToolResult {
 /** The status under which a rejection is counted. Other errors come from a node, which has counted them itself. */
 function statusOf(error: unknown, code: ErrorCode): number | undefined {
   if (error instanceof ClientError) return error instanceof BadUsage ? 400 : undefined;
-  return code === 'bad_usage' ? 400 : code === 'forbidden' ? 403 : 500;
+  if (code === 'bad_usage') return 400;
+  return code === 'forbidden' ? 403 : 500;
 }
 
 function codeOf({ stopping, abandoned }: NotesAccess, error: unknown, refusal: string | undefined): ErrorCode {

@@ -27,7 +27,8 @@ export async function nextToRestart({ core }: AdminParts): Promise<Reply> {
   const { self, cluster, operations, groups } = core;
   const nodes = withHealing(await operations.nodes(), groups);
   const ofNodes = nextNode(nodes, operations.all(), cluster.quorums.replication);
-  const answer = cluster.state.now.isDraining ? STOPPING : ofNodes.ok && cluster.repair.isMerging ? MERGING : ofNodes;
+  const ofCluster = ofNodes.ok && cluster.repair.isMerging ? MERGING : ofNodes;
+  const answer = cluster.state.now.isDraining ? STOPPING : ofCluster;
   // A transient's copies don't count towards a quorum, so stopping it can't break one.
   const warning = nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, cluster.quorums.replication);
   return jsonReply(200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });

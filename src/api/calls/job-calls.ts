@@ -153,7 +153,8 @@ function messageIn(data: Uint8Array): Uint8Array | undefined {
 async function finish(call: CallOf<'done'>, context: JobContext): Promise<JobAnswer | undefined> {
   const { run, data } = context;
   const hasResult = data !== undefined && data.byteLength > 0;
-  const outcome = await run(hasResult ? { ...call, data } : data ? call : { ...call, failure: 'result_too_large' });
+  const withoutResult: CallOf<'done'> = data ? call : { ...call, failure: 'result_too_large' };
+  const outcome = await run(hasResult ? { ...call, data } : withoutResult);
   if (outcome.kind === 'full' && hasResult) return keepLease(call, outcome, context);
   if (outcome.kind !== 'ok') return failure(outcome);
   if (data !== undefined || outcome.state === 'done') return undefined;

@@ -118,15 +118,16 @@ export class Waits {
 
   /** Returns why another request from this address can't wait, or `undefined` if it can. */
   whyCannotWait(address: string): string | undefined {
-    const ofAddress = Math.ceil(this.#most * ADDRESS_SHARE);
-    const refusal =
-      this.#weight >= this.#most
-        ? `Too many requests are waiting for values: the limit is ${this.#most}`
-        : (this.#byAddress.get(address) ?? 0) >= ofAddress
-          ? `Too many requests from this address are waiting for values: the limit is ${ofAddress}`
-          : undefined;
+    const refusal = this.#reachedLimit(address);
     if (refusal !== undefined) this.#counters.repram_waits_refused_total.inc();
     return refusal;
+  }
+
+  #reachedLimit(address: string): string | undefined {
+    if (this.#weight >= this.#most) return `Too many requests are waiting for values: the limit is ${this.#most}`;
+    const ofAddress = Math.ceil(this.#most * ADDRESS_SHARE);
+    if ((this.#byAddress.get(address) ?? 0) < ofAddress) return undefined;
+    return `Too many requests from this address are waiting for values: the limit is ${ofAddress}`;
   }
 
   /**

@@ -22,8 +22,12 @@ const CONGESTED_MS = 2000;
 
 /** As in TCP, the limit doubles with each round of quick answers, then grows slowly, and halves if they get very slow. */
 function limitAfter(limit: number, tookMs: number): number {
-  const step = tookMs < QUICK_MS ? 1 : tookMs < CONGESTED_MS ? 1 / 8 : -1 / 2;
-  return Math.max(MIN_INCREMENTS, Math.min(MAX_INCREMENTS, limit + step));
+  return Math.max(MIN_INCREMENTS, Math.min(MAX_INCREMENTS, limit + stepAfter(tookMs)));
+}
+
+function stepAfter(tookMs: number): number {
+  if (tookMs < QUICK_MS) return 1;
+  return tookMs < CONGESTED_MS ? 1 / 8 : -1 / 2;
 }
 
 /** All keys share one line. */

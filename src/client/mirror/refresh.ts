@@ -82,7 +82,11 @@ export class Refresh {
     const recency = (key: string) => copy.get(key)?.value?.createdMs ?? removals.get(key) ?? 0;
     // The kinds are checked separately, so that many real changes of one kind can't hide a lag in another.
     const kinds: Record<'removed' | 'added' | 'replaced', string[]> = { removed: [], added: [], replaced: [] };
-    for (const [key, hint] of differences) kinds[!hint ? 'removed' : copy.get(key) ? 'replaced' : 'added'].push(key);
+    for (const [key, hint] of differences) {
+      if (!hint) kinds.removed.push(key);
+      else if (copy.get(key)) kinds.replaced.push(key);
+      else kinds.added.push(key);
+    }
     const confirmWhileBehind = async (keys: string[]): Promise<void> => {
       keys.sort((a, b) => recency(b) - recency(a));
       for (let isBehind = true; isBehind; ) {
