@@ -16,9 +16,16 @@ export function encodeFrame(frame: Frame): string {
 }
 
 export function decodeFrame(data: string | Uint8Array): DecodedFrame {
-  return JSON.parse(data.toString(), (_name, value: unknown) =>
-    isBytes(value) ? Uint8Array.from(Buffer.from(value.base64, 'base64')) : value,
-  ) as DecodedFrame;
+  return withBytes(JSON.parse(data.toString())) as DecodedFrame;
+}
+
+/** Decodes the base64 fields in place. A reviver for `JSON.parse` would be several times slower. */
+function withBytes(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (isBytes(value)) return new Uint8Array(Buffer.from(value.base64, 'base64'));
+  const fields = value as Record<string, unknown>;
+  for (const name of Object.keys(fields)) fields[name] = withBytes(fields[name]);
+  return fields;
 }
 
 function decode(data: string | Uint8Array): FrameResult {

@@ -18,7 +18,7 @@ import type { RunningNode } from '../../../src/node/node.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
 import { argumentsOf } from '../../support/call-tool.js';
 import { requestText } from '../hostile/input.js';
-import { ask, metric } from '../support/ask.js';
+import { ask } from '../support/ask.js';
 import { RawConnection, statusOf } from '../support/raw-connection.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
@@ -96,22 +96,27 @@ test.each(Object.entries(JOB_CALLS))('%s needs its permission in a session', asy
   expect([401, 403, 500]).not.toContain(await send(TOKENS.write));
 });
 
-/** Returns "call outcome" for each call that the node counts during `action`. */
-async function countedDuring(action: () => Promise<unknown>): Promise<string[]> {
-  const read = async () => [
-    ...String((await ask(node.port, 'GET', '/metrics')).body).matchAll(
-      /^repram_calls_total.call="(\w+)",outcome="(\w+)". (\d+)/gm,
-    ),
-  ];
-  const before = await read();
-  await action();
-  return (await read()).flatMap(([, call, outcome, count], at) =>
-    Array(Number(count) - Number(before[at]?.[3])).fill(`${call} ${outcome}`),
+async function scrape(): Promise<string> {
+  return String((await ask(node.port, 'GET', '/metrics')).body);
+}
+
+/** Returns "call outcome" for each call that the node has counted between two scrapes. */
+function countedBetween(before: string, after: string): string[] {
+  const seriesIn = (text: string) => [...text.matchAll(/^repram_calls_total.call="(\w+)",outcome="(\w+)". (\d+)/gm)];
+  const earlier = seriesIn(before);
+  return seriesIn(after).flatMap(([, call, outcome, count], at) =>
+    Array(Number(count) - Number(earlier[at]?.[3])).fill(`${call} ${outcome}`),
   );
 }
 
-async function timedCalls(name: string): Promise<number> {
-  return (await metric(node.port, `repram_call_duration_seconds_count{call="${name}"}`)) || 0;
+async function countedDuring(action: () => Promise<unknown>): Promise<string[]> {
+  const before = await scrape();
+  await action();
+  return countedBetween(before, await scrape());
+}
+
+function timedIn(text: string, name: string): number {
+  return Number(new RegExp(`^repram_call_duration_seconds_count.call="${name}". (\\d+)`, 'm').exec(text)?.[1] ?? 0);
 }
 
 function byFetch(method: string, path: string): Send {
@@ -143,13 +148,15 @@ test.each([
   vi.spyOn(Calls.prototype, 'change').mockResolvedValue({ kind: 'unmet' });
   vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
   onTestFinished(() => void vi.restoreAllMocks());
-  const statuses = [];
-  const before = await timedCalls(name);
-  const counted = await countedDuring(async () => statuses.push(await send(undefined), await send(TOKENS.write)));
+  const before = await scrape();
+  const statuses = [await send(undefined), await send(TOKENS.write)];
+  const after = await scrape();
+  const counted = countedBetween(before, after);
   expect(counted.sort()).toEqual(statuses.map((status) => `${name} ${OUTCOMES[status]}`).sort());
   const isTimed = statuses[1] !== 400 && !['watch', 'turn'].includes(name);
   // Whether this call waits depends on what earlier tests have stored.
-  if (path !== `session code ${OPERATIONS.WAIT}`) expect((await timedCalls(name)) - before).toBe(Number(isTimed));
+  if (path !== `session code ${OPERATIONS.WAIT}`)
+    expect(timedIn(after, name) - timedIn(before, name)).toBe(Number(isTimed));
 });
 
 test('a full cache has its own outcome in the fast lane, the router and sessions', async () => {
