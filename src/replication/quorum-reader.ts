@@ -1,6 +1,6 @@
 import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
-import { compareVersions, isDeletion, type Version } from '../basics/version.js';
+import { compareVersions, isDeletion, isLock, type Version } from '../basics/version.js';
 import type { Formation } from '../gossip/formation/formation.js';
 import { countsForQuorum, isOurs, isUpstream, type Member } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
@@ -9,8 +9,10 @@ import { ceilingMs } from '../ports/backoff.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { shuffled } from '../ports/ports.js';
 import { within } from '../ports/timers.js';
+import type { KeyVersion } from '../wire/requests.js';
 import { LOWEST, type Told } from '../wire/votes.js';
 import { CopyCheck, showsNoVoteBeyond } from './copy-check.js';
+import { holdersOf, showsRivalLock } from './lock-check.js';
 import type { PageQuery } from './member-lookups.js';
 import { type ListOutcome, type OpenVotes, QuorumLister } from './quorum-lister.js';
 import type { Quorums } from './quorums.js';
@@ -31,7 +33,10 @@ const NO_LIST: Unreached = { kind: 'unreached', answered: 0, needed: 1, why: NO_
 
 /** What a read needs to know about the voters and their decisions. `Voting` implements it. */
 export interface ReadVoting {
-  readonly writer: { recall(key: string): Promise<Recall> };
+  readonly writer: {
+    recall(key: string): Promise<Recall>;
+    lineage(key: string): Promise<readonly Version[] | undefined>;
+  };
   readonly polls: {
     look(
       key: string,
@@ -40,7 +45,7 @@ export interface ReadVoting {
   };
   readonly openVotes: OpenVotes;
   readonly changer: { search(): Promise<'found' | 'none' | 'unknown'> };
-  readonly adopter: OwnVote;
+  readonly adopter: OwnVote & { mayBeLocked(key: string): boolean };
 }
 
 type Arrival = Pick<Formation, 'mayBeAlone' | 'isSettled' | 'settled'>;
@@ -174,7 +179,38 @@ export class QuorumReader {
     // The recall comes second, because it needs no vote if this node has the newest value by then.
     const outcome = isNewest ? stored : combined(stored, await this.#parts.voting.writer.recall(key));
     const finding = this.#findingOf(key, outcome, reading);
-    return (finding && (await this.#writeBack.spread(finding, survey))) ?? outcome;
+    const failure = finding && (await this.#writeBack.spread(finding, survey));
+    if (failure !== undefined) return failure;
+    if (outcome.kind !== 'found' || looked === undefined || isLock(outcome.entry.version)) return outcome;
+    const needed = majorityOf(survey.list.voters.length);
+    const { version } = outcome.entry;
+    const holders = holdersOf(looked, version) + Number(this.#hasJustStored({ key, version }, held));
+    const isSafe = holders >= needed && !showsRivalLock(looked, version);
+    return isSafe ? outcome : this.#checkForLock(outcome.entry, needed);
+  }
+
+  /**
+   * Whether this voter has stored the version since the look, and still has no fence.
+   *
+   * @param former the version that it had just after the look
+   */
+  #hasJustStored({ key, version }: KeyVersion, former: Version = LOWEST): boolean {
+    const { adopter } = this.#parts.voting;
+    const isNew =
+      compareVersions(former, version) < 0 && compareVersions(this.#ownVersion(key) ?? LOWEST, version) >= 0;
+    return isNew && adopter.mayRead && !adopter.mayBeLocked(key);
+  }
+
+  /** Looks again, now that a majority has the entry. See `lock-check.ts`. */
+  async #checkForLock(entry: Entry, needed: number): Promise<ReadOutcome> {
+    const { key, version } = entry;
+    const { polls, writer } = this.#parts.voting;
+    const replies = await polls.look(key, (told) => holdersOf(told, version) < needed);
+    if (replies === 'silent') return NO_LIST;
+    if (typeof replies !== 'object' || !showsRivalLock(replies, version)) return outcomeOf(entry);
+    // This vote restores the lock or aborts it. A recall alone might ask only voters without a fence.
+    if ((await writer.lineage(key)) === undefined) return NO_LIST;
+    return combined(outcomeOf(entry), await writer.recall(key));
   }
 
   /** Returns `undefined` if the read has failed, or nobody knows the key. */
