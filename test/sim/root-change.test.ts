@@ -8,6 +8,7 @@ import { olderRootLists } from '../../src/operations/root-change.js';
 import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
 import { DAY_S, KEYS, OTHER_KEYS, signedLine } from '../support/root-lists.js';
 import { PUBLIC_KEY } from './world/discovery.js';
+import { adding, taking, taskIn } from './world/job-cluster.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { network, OPEN, OpenSite } from './world/open-site.js';
 import { ALL_WORK } from './world/operated-site.js';
@@ -261,3 +262,22 @@ test.each([
   for (const machine of [1, 4, 6, 9]) expect(await site.calls(site.node(machine)), `n${machine}`).toEqual(ALL_WORK);
   expect(site.holders('kept')).toContain('n6 n7 n8');
 });
+
+test.each(['earlier nodes', 'new roots'])(
+  'a queue keeps the tasks of both sides when the earlier nodes follow new roots, if the %s have added last',
+  async (last) => {
+    const site = await network([1, 2, 3], []);
+    const run = (machine: number, call) => site.result(site.node(machine).core.jobs.run(call));
+    await run(1, adding('old'));
+    site.publish(6, 7, 8);
+    await site.join([6, 7, 8]);
+    await site.run(20);
+    await run(6, adding('new'));
+    await run(last === 'new roots' ? 6 : 1, adding('last'));
+    await site.result(site.node(1).omega?.refresh() as Promise<void>);
+    await site.run(60);
+    const taken = [];
+    for (let takes = 0; takes < 4; takes++) taken.push(taskIn(await run(6, taking()))?.id);
+    expect(taken.sort()).toEqual(['last', 'new', 'old', undefined]);
+  },
+);

@@ -93,14 +93,17 @@ export class Upkeep {
   async tick(): Promise<void> {
     const { clock, cluster, logs, conversion } = this.#parts;
     const { now } = cluster.state;
-    const place = cluster.latency.votersInOrder.findIndex(({ member }) => member === undefined);
+    const voters = cluster.latency.votersInOrder;
+    // Roots don't believe a volunteer that reports a loss, so they drop its strays. It must import them itself.
+    const onlyImports = cluster.members.isNonVoting && logs.recentLossMs > 0;
+    const place = onlyImports ? voters.length : voters.findIndex(({ member }) => member === undefined);
     const mayAppend = place >= 0 && whyNotServing(now) === undefined && whyBehind(now) === undefined && !now.isCutOff;
     this.#resting.clear();
     if (this.#isBusy || !mayAppend || !conversion.isSwitched) return;
     const nowMs = clock.monotonicMs();
     // A voter with a gap is of no use to the others, so it doesn't wait for its turn.
     for (const log of logs.all()) if (log.missing !== undefined && !log.room.isScarce) void this.#parts.gaps.fill(log);
-    const due = [...logs.all()].filter((log) => this.#hasChore(log));
+    const due = [...logs.all()].filter((log) => (onlyImports ? hasStrays(log) : this.#hasChore(log)));
     this.#dueMs = new Map(due.map((log) => [log, this.#dueMs.get(log) ?? nowMs]));
     const own = due.filter((log) => nowMs - (this.#dueMs.get(log) ?? nowMs) >= place * TURN_MS).values();
     const work = async (): Promise<void> => {
@@ -113,7 +116,7 @@ export class Upkeep {
 
   #hasChore(log: QueueLog): boolean {
     if (!log.isComplete) return !log.room.isScarce;
-    if (log.head?.header.isImporting || (log.loose.size > 0 && log.strays().length > 0)) return true;
+    if (log.head?.header.isImporting || hasStrays(log)) return true;
     return this.#isUnclean(log) || isDue(log) || this.#parts.conversion.hasKeysOf(log.queue);
   }
 
@@ -136,6 +139,10 @@ export class Upkeep {
     if (isDue(log)) await writer.submit(log.queue, { bytes: 0, isChore: true, run: (draft) => touch(draft, mayEnd) });
     if (this.#isUnclean(log)) void this.clean(log.queue);
   }
+}
+
+function hasStrays(log: QueueLog): boolean {
+  return log.loose.size > 0 && log.strays().length > 0;
 }
 
 /** Whether only a segment can record what time has done to the queue, or free its room. */
