@@ -1,16 +1,19 @@
 // One attempt of a proposal, in two rounds. The first round asks a majority to promise a ballot. Their answers show the
-// key's state, which decides the phase of the second round.
+// key's state. That state and the caller's plan (`Proposal.plan`) decide the phase of the second round.
 //
-// | phase      | entered if                                  | the voters accept           | the attempt ends with  |
-// | ---------- | ------------------------------------------- | --------------------------- | ---------------------- |
-// | restoring  | a plain write has replaced a live lock      | the lock again              | another attempt        |
-// | confirming | an earlier attempt's value has won          | the key's state again       | `changed`              |
-// | changing   | the plan has a change, and nothing stops it | the new value or deletion   | `changed`              |
-// | keeping    | the plan has no change, or an obstacle      | the state, unless it's sure | `kept` or the obstacle |
-// | ended      | the answers aren't enough to go on          | nothing                     | a result, or a retry   |
+// | phase      | entered if                             | the voters accept         | a majority leads to    |
+// | ---------- | -------------------------------------- | ------------------------- | ---------------------- |
+// | restoring  | a plain write has replaced a live lock | the lock again            | another attempt        |
+// | confirming | an earlier attempt's value has won     | the key's state again     | `changed`              |
+// | changing   | the plan has a change                  | the new value or deletion | `changed`              |
+// | keeping    | it has none, or there is an obstacle   | the key's state again     | `kept` or the obstacle |
+// | ended      | the answers aren't enough to go on     | nothing                   |                        |
 //
-// The phases are tried in this order. If a round gets no majority, the attempt ends with the reason, and `Decider` may
-// start another.
+// The first of the four phases that applies is taken. An obstacle is a reason to make no change, such as a passed
+// deadline. `keeping` needs no vote if the state is known to be decided, and deletes a value that has expired.
+//
+// Any phase may find that it needs another attempt before it sends anything, for example to get the value's bytes. If a
+// round gets no majority, the attempt ends with the reason. `Decider` then starts the next attempt.
 
 import { majorityOf } from '../../basics/majority.js';
 import { compareReadings, isDeletion, isLock, isShareable } from '../../basics/version.js';

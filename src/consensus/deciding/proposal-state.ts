@@ -1,15 +1,16 @@
 // One proposal, across all its attempts. `Decider` runs the attempts: first an `offer` if it can, then one `attempt`
 // after another. This file holds what they share, and what each has learned for the next.
 //
-// | standing | event                                            | next standing |
-// | -------- | ------------------------------------------------ | ------------- |
-// | closed   | it asks the voters to accept a value             | open          |
-// | open     | a look finds a later decision, and not its value | closed        |
-// | open     | a look finds its value in the key's history      | won           |
+// | standing  | event                                                | next standing |
+// | --------- | ---------------------------------------------------- | ------------- |
+// | no-effect | it asks the voters to accept a value of its own      | in-doubt      |
+// | in-doubt  | the key's history has gone on without its value      | no-effect     |
+// | in-doubt  | a majority accepts its value                         | won           |
+// | in-doubt  | the key's history has its value                      | won           |
 //
-// The standing decides what the client hears if time runs out. A closed proposal has changed nothing. An open one may
-// have taken effect, or still might, so its outcome is unknown. For the same reason, an open proposal can't end at an
-// obstacle such as full voters. It must first get the key's state decided without its value.
+// A proposal starts with no effect. The standing decides what the client hears if time runs out: either that nothing
+// has changed, or that the outcome is unknown. For the same reason, a proposal in doubt can't end at an obstacle such as
+// full voters. It must first get the key's state decided without its value.
 
 import type { Entry } from '../../basics/entry.js';
 import { majorityOf } from '../../basics/majority.js';
@@ -107,14 +108,14 @@ export class ProposalState {
     };
   }
 
-  get standing(): 'closed' | 'open' | 'won' {
-    if (this.#found !== undefined) return 'won';
-    return this.ownValues.isEmpty ? 'closed' : 'open';
+  get standing(): 'no-effect' | 'in-doubt' | 'won' {
+    if (this.won !== undefined || this.#found !== undefined) return 'won';
+    return this.ownValues.isEmpty ? 'no-effect' : 'in-doubt';
   }
 
   /** Whether a voter may have accepted one of this proposal's values, or still might. */
   get mayTakeEffect(): boolean {
-    return this.standing !== 'closed';
+    return this.standing !== 'no-effect';
   }
 
   /** Whether the last poll failed because the voters had no memory for the key's register. */

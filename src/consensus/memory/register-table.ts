@@ -111,12 +111,12 @@ export class RegisterTable {
 
   fencingOf(key: string): Fencing {
     const register = this.#registers.get(key);
-    if (register === undefined || !this.#retention.isFenced(register)) return 'open';
+    if (register === undefined || !this.#retention.isFenced(register)) return 'none';
     return register.lockBallot === undefined ? 'outranked' : 'may-be-locked';
   }
 
   isFenced(key: string): boolean {
-    return this.fencingOf(key) !== 'open';
+    return this.fencingOf(key) !== 'none';
   }
 
   mayBeLocked(key: string): boolean {

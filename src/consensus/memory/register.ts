@@ -1,15 +1,16 @@
-// A voter's memory of one key. Its value moves through these stages:
+// A voter's memory of one key. Its value usually moves down through these stages:
 //
-// | stage    | meaning                                    | event                            | next stage |
-// | -------- | ------------------------------------------ | -------------------------------- | ---------- |
-// | empty    | only ballots, no value                     | the voter accepts a value        | unshared   |
-// | unshared | the value may be in no store               | the store gets it or a later one | shared     |
-// |          |                                            | it expires                       | gone       |
-// | shared   | the store has it, so the bytes are dropped | the store loses it               | gone       |
-// | gone     | only the value's version is left           |                                  |            |
+// | stage    | meaning                                   | what ends it                        |
+// | -------- | ----------------------------------------- | ----------------------------------- |
+// | empty    | only ballots, no value                    | the voter accepts a value           |
+// | unshared | the value may be in no store              | the store gets it, or it expires    |
+// | shared   | the store has the value, or a later one   | the store forgets the key           |
+// | gone     | it has expired, or has left the store     | the register is forgotten           |
 //
-// A new accept leads to `unshared` from every stage, and a purge leads to `empty`. The stage isn't stored, because the
-// store and the clock change it without telling the register. `stageOf` works it out.
+// A shared value's bytes are dropped, except for a lock's. A new value starts at `unshared` again, and a purge leads to
+// `empty`. The stage isn't stored, because the store and the clock change it without telling the register. `stageOf`
+// works it out. So a value is `shared` whenever the store has it, and a lock or deletion that the store loses is
+// `unshared` again.
 //
 // A register may also have a fence, whatever its stage. See `Fencing`.
 
@@ -21,14 +22,14 @@ import type { Counted } from './register-budget.js';
 export type Stage = 'empty' | 'unshared' | 'shared' | 'gone';
 
 /**
- * What a fence says about the key. It goes from `open` to `may-be-locked` when a lock is proposed, to `outranked` when
- * a later decision wins, and back to `open` soon after the lock's expiry.
+ * What a fence says about the key. It goes from `none` to `may-be-locked` when a lock is proposed, to `outranked` when
+ * a later decision wins, and back to `none` soon after the lock's expiry.
  *
- * - `open`: no lock has been proposed that could still be live.
+ * - `none`: no lock has been proposed that could still be live.
  * - `may-be-locked`: a lock may be in force, or may still be restored. Plain writes and reads need a vote.
  * - `outranked`: the lock is over. The register stays, because another voter may still have a vote for that lock.
  */
-export type Fencing = 'open' | 'may-be-locked' | 'outranked';
+export type Fencing = 'none' | 'may-be-locked' | 'outranked';
 
 /**
  * How the voter came by its value. A number means that it voted for the value, and counts its lists up to that vote. A

@@ -325,8 +325,8 @@ export class Registers {
     // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
     const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
-    const fencing = register ? this.table.fencingOf(key) : 'open';
-    const fenceMs = fencing === 'open' ? undefined : register?.fenceMs;
+    const fencing = register ? this.table.fencingOf(key) : 'none';
+    const fenceMs = fencing === 'none' ? undefined : register?.fenceMs;
     const mayBeLocked = fencing === 'may-be-locked' || undefined;
     const told = withinLimit({
       kind: 'told',

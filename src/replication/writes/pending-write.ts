@@ -1,11 +1,12 @@
 // A write that waits for its quorum. `WriteTally` counts the copies.
 //
-// | phase   | event                                             | next phase                          |
-// | ------- | ------------------------------------------------- | ----------------------------------- |
-// | waiting | an ACK or a smaller quorum completes the tally    | settled, with a quorum              |
-// | waiting | a member is lost or full, and too few are left    | settled, without a quorum           |
-// | waiting | the caller settles it, for example at its timeout | settled, as the caller says         |
-// | settled | an ACK arrives, and the quorum is complete        | settled; `onLateCopy` gets its name |
+// | phase   | event                                             | next phase                |
+// | ------- | ------------------------------------------------- | ------------------------- |
+// | waiting | an ACK or a smaller quorum completes the tally    | ended, with a quorum      |
+// | waiting | a member is lost or full, and too few are left    | ended, without a quorum   |
+// | waiting | the caller ends it, for example at its timeout    | ended, as the caller says |
+//
+// A write that has ended with a quorum still reports each further copy to `onLateCopy`.
 
 import { isAnotherProcess, type Member, type MemberEvent } from '../../gossip/peers/member.js';
 import { bothWarnings, type LossWarning, OVERTAKEN } from '../../wire/loss-warnings.js';
@@ -14,14 +15,14 @@ import type { AckWaiter } from '../outgoing-write.js';
 import { OWN_WRITE, type WriteContext, WriteTally, type WriteTerms } from './write-tally.js';
 
 /**
- * A settled write stays queued for other members for a while. It has no callback, so that the client's request can be
+ * A write that has ended stays queued for other members for a while. It has no callback, so that the client's request can be
  * garbage collected.
  */
 type State =
   | { readonly phase: 'waiting'; readonly onSettled: (reached: boolean) => void }
-  | { readonly phase: 'settled' };
+  | { readonly phase: 'ended' };
 
-const SETTLED: State = { phase: 'settled' };
+const ENDED: State = { phase: 'ended' };
 
 export class PendingWrite implements AckWaiter {
   onEnd: (() => void) | undefined;
@@ -72,7 +73,7 @@ export class PendingWrite implements AckWaiter {
 
   /** Records a member's reply. Duplicates are ignored. */
   settled(member: Member, isTaken: boolean, lossWarning?: LossWarning, witness?: Witness): void {
-    if (this.#state.phase === 'settled') {
+    if (this.#state.phase === 'ended') {
       if (isTaken) this.#acknowledgedLate(member, witness);
       return;
     }
@@ -107,8 +108,8 @@ export class PendingWrite implements AckWaiter {
   /** Finishes the write, with or without a quorum. Only the first call has an effect. */
   settle(reached: boolean): void {
     const state = this.#state;
-    if (state.phase === 'settled') return;
-    this.#state = SETTLED;
+    if (state.phase === 'ended') return;
+    this.#state = ENDED;
     this.onEnd?.();
     state.onSettled(reached);
   }

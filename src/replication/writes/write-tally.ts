@@ -1,16 +1,18 @@
-// Counts the copies of one write. Each member that was asked is in one of these states:
+// Counts the copies of one write. Each member that was asked starts as awaited:
 //
 // | state   | event                                        | next state |
 // | ------- | -------------------------------------------- | ---------- |
 // | awaited | it acknowledges                              | holding    |
 // | awaited | it answers that it has no room               | full       |
-// | awaited | the write can't reach it, or it is gone      | lost       |
+// | awaited | it is gone, or verified but unreachable      | lost       |
 // | holding | another process has taken its place          | lost       |
-// | any     | it is an upstream node, and can't take it    | excused    |
+// | awaited | it is an upstream node that can't take it    | excused    |
 //
-// A full or lost member that acknowledges after all is holding. An excused member lowers the number of copies that the
-// write needs. The states are kept in arrays, because only a few members acknowledge a write, and allocating maps would
-// dominate the cost.
+// A member can acknowledge from any state, and holding then counts above its other marks. Whether a holder's copy counts
+// for the quorum is up to the voter table. An excused member lowers the number of copies that the write needs.
+//
+// The states are kept in arrays, because only a few members acknowledge a write, and allocating maps would dominate the
+// cost.
 
 import { holdsForMajority, majorityOf } from '../../basics/majority.js';
 import { countsOnceVerified, type Member } from '../../gossip/peers/member.js';
