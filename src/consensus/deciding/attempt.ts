@@ -9,11 +9,12 @@
 // | keeping    | it has none, or there is an obstacle   | the key's state again     | `kept` or the obstacle |
 // | ended      | the answers aren't enough to go on     | nothing                   |                        |
 //
-// The first of the four phases that applies is taken. An obstacle is a reason to make no change, such as a passed
-// deadline. `keeping` needs no vote if the state is known to be decided, and deletes a value that has expired.
+// The first row that applies wins, but each check on the way can lead to `ended`. An obstacle is a reason to make no
+// change, such as a passed deadline.
+// `keeping` needs no vote if the state is known to be decided, and deletes a value that has expired.
 //
 // Any phase may find that it needs another attempt before it sends anything, for example to get the value's bytes. If a
-// round gets no majority, the attempt ends with the reason. `Decider` then starts the next attempt.
+// round gets no majority, the attempt ends with the reason. `src/consensus/README.md` explains fences and blocks.
 
 import { majorityOf } from '../../basics/majority.js';
 import { compareReadings, isDeletion, isLock, isShareable } from '../../basics/version.js';
@@ -55,6 +56,7 @@ import { Receipts } from './receipts.js';
 /** A lock may expire this long after the fence that was promised for it. Voters keep a fence for twice as long. */
 const FENCE_SLACK_MS = REMEMBERED_MS / 2;
 
+/** A result ends the proposal. A string asks `Decider` for another attempt, and says why. */
 type Outcome = ProposalResult | Again;
 
 type Phase =

@@ -23,7 +23,8 @@ export type Stage = 'empty' | 'unshared' | 'shared' | 'gone';
 
 /**
  * What a fence says about the key. It goes from `none` to `may-be-locked` when a lock is proposed, to `outranked` when
- * a later decision wins, and back to `none` soon after the lock's expiry.
+ * a later decision wins, and back to `none` soon after the lock's expiry. A new lock leads to `may-be-locked` again.
+ * `RegisterTable.fencingOf` works it out.
  *
  * - `none`: no lock has been proposed that could still be live.
  * - `may-be-locked`: a lock may be in force, or may still be restored. Plain writes and reads need a vote.
@@ -55,6 +56,7 @@ export interface Register extends Counted {
   longestSeconds: number;
   /** Monotonic time of the last step. */
   steppedMs: number;
+  /** When the last of the key's values expires. */
   untilMs: number;
   /** 0 if the key has never been fenced. */
   fenceMs: number;

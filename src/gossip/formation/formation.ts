@@ -17,8 +17,9 @@
 // | unattached            | attached          | attached           | transient   | settle   |
 // | unattached, transient | dialable          | dialable           | seeking     | rejoin   |
 //
-// A node is in a cluster if it is `provisional`, `member` or `minority`. Those states and `transient` are settled. The
-// other events only record a fact.
+// A node is in a cluster if it is `provisional`, `member` or `minority`. Those states and `transient` are settled. A
+// `provisional` node has started a cluster that most of its seeds haven't joined yet. Any pair of state and event that
+// isn't in the table keeps the state. `admitted`, `came-first`, `met-seeker` and `verified` only record a fact.
 //
 // Two rules make the decisions, from the facts that `Evidence` gathers. `start-rule.ts` says whether a starting node has
 // found its cluster or may start a new one, and `merge-rule.ts` says whether to join a different cluster. Until the node

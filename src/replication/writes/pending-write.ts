@@ -88,9 +88,9 @@ export class PendingWrite implements AckWaiter {
   }
 
   /**
-   * Applies a membership change. A restarted member has lost its copy, and a member that is gone sends no ACK. Fewer
-   * copies are enough only if an operator removed the member, but not if it leaves, because its handover may not
-   * include the write.
+   * Applies a membership change. A restarted member has lost its copy, and a member that is gone sends no ACK. If an
+   * operator removes a member, the write may need fewer copies. A member that leaves doesn't lower the quorum, because
+   * its handover may miss this write.
    */
   memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
@@ -126,7 +126,10 @@ export class PendingWrite implements AckWaiter {
     if (onLateCopy && this.isReached && this.#tally.addHolder(member, witness)) onLateCopy(member.id);
   }
 
-  /** Only an answer has a witness. A member that hasn't met this node ignores its writes, and is asked again later. */
+  /**
+   * A member that answers sends a witness, and has refused because it is full. Without an answer, a verified member is
+   * lost. An unverified member ignores this node's writes until they have met, so it is asked again later.
+   */
   #refused({ id, verified }: Member, witness: Witness | undefined): void {
     if (witness === undefined && !verified) return;
     if (witness === undefined) this.#tally.markLost(id);
