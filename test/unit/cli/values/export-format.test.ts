@@ -67,7 +67,9 @@ test('limits the length of a line', async () => {
 });
 
 test('reads the example in the manual', async () => {
-  expect(await read(/```jsonl([^`]+)/.exec(readFileSync('docs/reference/export-files.md', 'utf8'))?.[1] ?? '')).toHaveLength(2);
+  expect(
+    await read(/```jsonl([^`]+)/.exec(readFileSync('docs/reference/export-files.md', 'utf8'))?.[1] ?? ''),
+  ).toHaveLength(2);
 });
 
 test('refuses deep JSON without parsing it, but a value may hold any number of brackets', async () => {
