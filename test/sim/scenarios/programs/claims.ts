@@ -17,13 +17,16 @@ export function lock(key: string): Subject & Record<'hold', Action> {
     );
     const { result: claim, hasFailed } = ended;
     const acquire: Step = (state) => (state === '' ? value : undefined);
+    const release: Step = (state) => (state === value ? '' : undefined);
     // A claim that waits leaves a free key to those who have waited longer.
     history.add(ended, claim || hasFailed ? { effect: acquire } : { fits: (state) => state !== '' || wait !== 0 });
+    // The client frees such a lock in the background, because nobody can use it.
+    if (ended.isUnknown) history.allow({ ...ended, endMs: Number.POSITIVE_INFINITY }, release);
     if (claim === undefined) return;
     await program.pause(100);
     const { failures } = program.links;
     await history.call(program, `release ${value}`, () => claim.release(), {
-      effect: (state) => (state === value ? '' : undefined),
+      effect: release,
       isUnsure: () => program.links.failures >= failures + RELEASES,
     });
   };

@@ -30,6 +30,8 @@ export interface Rule<Result> {
 export interface Ended<Result> extends Pick<Call, 'text' | 'startMs' | 'endMs'> {
   readonly result: Result | undefined;
   readonly hasFailed: boolean;
+  /** Set if the call threw `OutcomeUnknown`. */
+  readonly isUnknown?: boolean;
   readonly mayBeRepeated: boolean;
 }
 
@@ -58,7 +60,7 @@ export async function timed<Result>(
     const ended = end(String(error), true);
     if (program.expectsSuccess && (error as Error).message !== CACHE_MISS) world.violated(NO_THROW, ended.text);
     await world.clock.sleep(BACKOFF_MS);
-    return ended;
+    return { ...ended, isUnknown: error instanceof code.errors.OutcomeUnknown };
   }
 }
 
