@@ -73,7 +73,11 @@ export class PassChecker {
   readonly #clock: Clock;
   readonly #ask: AskForPass;
   /** By address. */
-  readonly #senders = new LRUCache<string, KnownSender>({ max: MAX_MEMBERS });
+  readonly #senders = new LRUCache<string, KnownSender>({
+    // Using `max` instead would preallocate memory for all entries.
+    maxSize: MAX_MEMBERS,
+    sizeCalculation: () => 1,
+  });
   #waiting = 0;
 
   constructor(clock: Clock, ask: AskForPass) {

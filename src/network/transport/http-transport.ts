@@ -94,7 +94,11 @@ export class HttpTransport implements Transport {
   /** Loopback seeds and the hosts that they advertise, by port. Holds at most one entry per loopback seed. */
   readonly #localSeeds = new Map<number, { readonly seed: Seed; readonly advertised: string }>();
   /** Keyed by `formatSeed`. */
-  readonly #isAttached = new LRUCache<string, boolean>({ max: MAX_CONNECTED_PEERS });
+  readonly #isAttached = new LRUCache<string, boolean>({
+    // Using `max` instead would preallocate memory for all entries.
+    maxSize: MAX_CONNECTED_PEERS,
+    sizeCalculation: () => 1,
+  });
   readonly #counters;
   readonly #encoded = new EncodedOnce((message: Message) =>
     this.#named(this.#sign(encodeMessage(message)), largeWriteIn(message)),
@@ -116,7 +120,8 @@ export class HttpTransport implements Transport {
       'Peers disconnected to make room for connections to other peers.',
     );
     this.#peers = new LRUCache({
-      max: MAX_CONNECTED_PEERS,
+      maxSize: MAX_CONNECTED_PEERS,
+      sizeCalculation: () => 1,
       dispose: (link, _name, reason) => {
         if (reason === 'evict') displaced.inc();
         link.close();
