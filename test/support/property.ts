@@ -1,9 +1,12 @@
-import { type fc, test } from '@fast-check/vitest';
+import type fc from 'fast-check';
+import { TestRunner, vi } from 'vitest';
 import { PROPERTY_EFFORT } from './effort.js';
 
-// The package prepares every ordering of Vitest's modifiers, such as `test.skip.only`. They take 250 MB, which would
-// slow every garbage collection in this worker, and we use none of them.
-for (const name of Object.keys(test)) if (name !== 'prop') Reflect.deleteProperty(test, name);
+// While it loads, the package wraps every ordering of the modifiers that it finds, such as `test.skip.only`. That takes
+// seconds and 250 MB. We need only `test.prop`, so we let it find only `each`.
+const collector = vi.spyOn(TestRunner, 'createTaskCollector').mockReturnValue({ each() {} } as never);
+const { test } = await import('@fast-check/vitest');
+collector.mockRestore();
 
 type Arbitraries<Values> = { [Index in keyof Values]: fc.Arbitrary<Values[Index]> };
 

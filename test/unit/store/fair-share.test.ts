@@ -1,4 +1,4 @@
-import { fc } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Entry } from '../../../src/basics/entry.js';
 import { FairShare, MAX_NOTES, NOTE_MS } from '../../../src/store/fair-share.js';

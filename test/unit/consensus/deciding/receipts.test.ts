@@ -1,9 +1,10 @@
-import { fc, test as property } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Receipts } from '../../../../src/consensus/deciding/receipts.js';
 import { REMEMBERED_MS } from '../../../../src/consensus/memory/retention.js';
 import { isRepeat as isRepeatId, readRequestId, requestIdText } from '../../../../src/wire/request-id.js';
 import { MAX_RECEIPTS_CHARS } from '../../../../src/wire/votes.js';
+import { forAll } from '../../../support/property.js';
 
 const NOW = 1_800_000_000_000;
 const idOf = (client: string | number, serial = 0, oldest = 0, sinceMs: number | undefined = undefined) => ({
@@ -20,7 +21,7 @@ function after(text: string, ms: number, add: (receipts: Receipts) => void): str
   return receipts.textAt(ms);
 }
 
-property.prop([fc.array(fc.tuple(fc.nat(2), fc.constantFrom(1, 1, 1, -2, 2 ** 45), fc.boolean()))])(
+forAll([fc.array(fc.tuple(fc.nat(2), fc.constantFrom(1, 1, 1, -2, 2 ** 45), fc.boolean()))])(
   'every increment finds its own count, whichever clients and decisions come between',
   (calls) => {
     let receipts = found('');
@@ -90,7 +91,7 @@ test("a client with too many receipts loses its own, and not the others'", () =>
   expect([found(text).countOf(idOf('a'), 1), found(text).countOf(idOf('b', 7, 0, NOW), 1)]).toEqual([1, 'unsure']);
 });
 
-property.prop([fc.string(), fc.json()])('malformed receipts never throw', (start, json) => {
+forAll([fc.string(), fc.json()])('malformed receipts never throw', (start, json) => {
   const receipts = found(`${start}\n${idOf('a').client} 1 ${json}`);
   receipts.changeOf(idOf('a'), 7);
   receipts.addCount(idOf('a'), 1, 1);

@@ -1,10 +1,11 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Composer } from '../../../../src/gossip/peers/composer.js';
 import { decodeBatch, encodeBatch, inBatches, MAX_BATCH_FRAME_BYTES } from '../../../../src/tree/messages/batches.js';
 import { CborCodec } from '../../../../src/tree/messages/codecs.js';
 import { SELF } from '../../../support/cluster-bench.js';
 import { plain, signerOf } from '../../../support/frames.js';
+import { forAll } from '../../../support/property.js';
 import { putsFrame, stampedPut } from '../../../support/stamped-puts.js';
 
 const frame = putsFrame([stampedPut('a', 0), stampedPut('é', 1, 300)]);
@@ -17,13 +18,13 @@ it('a batch is signed, and is rejected if it is cut short', () => {
   expect([...payload.keys()].filter((end) => decodeBatch(payload.subarray(0, end)))).toEqual([]);
 });
 
-test.prop([fc.nat(), fc.nat(255)])('a changed byte never makes the decoder throw', (at, byte) => {
+forAll([fc.nat(), fc.nat(255)])('a changed byte never makes the decoder throw', (at, byte) => {
   const payload = encodeBatch(frame);
   payload[at % payload.length] = byte;
   expect([frame.type, undefined]).toContain(decodeBatch(payload)?.type);
 });
 
-test('an oversized batch is rejected', () => {
+it('an oversized batch is rejected', () => {
   expect(decodeBatch(encodeBatch(putsFrame([stampedPut('a', 0, MAX_BATCH_FRAME_BYTES)])))).toBeUndefined();
   expect(decodeBatch(encodeBatch(putsFrame(Array(257).fill(stampedPut('a', 0, 1)))))).toBeUndefined();
 });
