@@ -50,12 +50,7 @@ const project = (name: string, options: Record<string, unknown>) => ({
     include: [filesIn(name)],
     experimental: NATIVE_IMPORTS,
     execArgv: FLAGS,
-    setupFiles: [
-      'test/support/load-typescript.mjs',
-      'test/support/watchdog.ts',
-      'test/support/fresh-self.ts',
-      'test/support/equal-bytes.ts',
-    ],
+    setupFiles: ['test/support/load-typescript.mjs', 'test/support/setup.ts'],
     env: { MAX_BLOCKED_MS: String(HANGS_MS) },
     testTimeout: HANGS_MS,
     hookTimeout: HANGS_MS,

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 test('a test that blocks the event loop fails the run', async ({ signal }) => {
   const cwd = mkdtempSync(resolve('build', 'watchdog-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  const setupFiles = [resolve('test/support/watchdog.ts')];
+  const setupFiles = [resolve('test/support/setup.ts')];
   const config = { test: { globals: true, setupFiles, testTimeout: 1000, env: { MAX_BLOCKED_MS: '5000' } } };
   writeFileSync(join(cwd, 'vitest.config.mjs'), `export default ${JSON.stringify(config)}`);
   const block = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000)';
