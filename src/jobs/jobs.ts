@@ -36,8 +36,9 @@ import { Gaps } from './log/gaps.js';
 import { HeadGuard } from './log/head-guard.js';
 import { LogWriter } from './log/log-writer.js';
 import { Logs } from './log/logs.js';
-import { Conversion, FINISH_VOTES } from './older/conversion.js';
+import { Conversion } from './older/conversion.js';
 import { outcomeForOlder, runSingly } from './older/older-calls.js';
+import { FINISH_VOTES } from './older/survey.js';
 import { QueueCopies } from './queues/queue-copies.js';
 import { QueueListing } from './queues/queue-listing.js';
 import { Queues } from './queues/queues.js';
@@ -204,7 +205,8 @@ export class Jobs {
   async #receive(request: ReplicaRequest<'job'>, sender: JobSender): Promise<ReplicaReply<'job'>> {
     const { call, ticket, instance, clusterMs = 0, source } = request;
     if (sender.isAttached) return this.#receiveOfAttached(call, sender, source);
-    if (call['kind'] === FINISH_VOTES.kind) return this.#conversion.finishVotes().then(() => ({ op: 'job' }));
+    if (call['kind'] === FINISH_VOTES.kind)
+      return { op: 'job', outcome: { isFinished: await this.#conversion.finishVotes() } };
     if (call['kind'] === QUEUE_NAMES)
       return { op: 'job', outcome: { names: this.#listing.ownNames(String(call['first'])) } };
     if (call['kind'] === SHARED_COUNTER) return this.#receiveShared(call);

@@ -3,18 +3,14 @@
 // 1. While only A is new, it passes its calls on queues to B and C, and votes on their task keys.
 // 2. Once B is new too, the list puts A and B first. Under that list, they refuse C's votes on task keys. So no such key
 //    can change any more, and C passes its calls to A.
-// 3. A copies the task keys from a majority. Before it serves a queue, it writes that queue's keys into the log. It
-//    then deletes them.
+// 3. The coordinator gets the last state of every task key: see `survey.ts`. Before it serves a queue, it writes that
+//    queue's keys into the log. It then deletes them.
 
 import type { Entry } from '../../basics/entry.js';
-import { majorityOf } from '../../basics/majority.js';
-import { isReservedKey } from '../../basics/reserved-keys.js';
 import { areMostVotersNew, isOlderVoter } from '../../consensus/list/older-voters.js';
 import type { RunningVoter } from '../../gossip/peers/latency.js';
 import type { StoreObserver } from '../../ports/store.js';
-import { within } from '../../ports/timers.js';
 import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
-import type { HeldKey } from '../../wire/requests.js';
 import type { VoterList } from '../../wire/voter-list.js';
 import type { JobParts } from '../cluster-for-jobs.js';
 import type { Draft } from '../log/draft.js';
@@ -25,12 +21,18 @@ import { deleteKeys, writeRows } from '../log/row-transfer.js';
 import type { Header } from '../log/segment-codec.js';
 import { goneMsOf, isReceipt } from '../tasks/receipts.js';
 import { endOf, type Task } from '../tasks/task.js';
-import { keyOfMessage, keyOfTally, type OlderTally, rowOf, splitOlderKey, sumOf, tallyIn } from './older-format.js';
+import {
+  isOlderKey,
+  keyOfMessage,
+  keyOfTally,
+  type OlderTally,
+  rowOf,
+  splitOlderKey,
+  sumOf,
+  tallyIn,
+} from './older-format.js';
+import { Survey } from './survey.js';
 
-/** Asks a voter to finish its open votes on task keys, so that the sender can copy them from its store. */
-export const FINISH_VOTES = { kind: 'finish-votes' } as const;
-
-const SURVEY_MS = 4000;
 /** A node of 0.10.0 adds a task without a vote. That write may be confirmed this long after its version. */
 const UNVOTED_ADD_MS = 5000;
 /** A nearly full node has room for a second copy of only a few tasks. */
@@ -51,14 +53,15 @@ export class Conversion implements StoreObserver, OlderNodes {
   /** Called when a task key of the queue has changed. */
   onChange: ((queue: string, id: string | undefined) => void) | undefined;
   readonly #parts: JobParts;
+  readonly #survey: Survey;
   readonly #logs: Logs;
   /** The older keys in the store, by queue. No set is empty, and each keeps its queue's log open. */
   readonly #keys = new Map<string, Set<string>>();
   #keyCount = 0;
   /** What was found for the list and the members. */
   #known: { list: VoterList | undefined; revision: number; hasOlder: boolean; isSwitched: boolean } | undefined;
-  /** Whether voters of 0.10.0 may have task keys that this node lacks. */
-  #needsSurvey = false;
+  /** Whether this process has made a survey since the switch. */
+  #isSurveyed = false;
   #surveying: Promise<boolean> | undefined;
   readonly #finishing = new Set<string>();
   /** The last segment of each log that has had a quorum as a plain write. */
@@ -67,6 +70,7 @@ export class Conversion implements StoreObserver, OlderNodes {
   constructor(parts: JobParts, logs: Logs) {
     this.#parts = parts;
     this.#logs = logs;
+    this.#survey = new Survey(parts, () => this.isSwitched);
     parts.cluster.voterTable.changes.subscribe(() => this.#voters);
   }
 
@@ -81,9 +85,14 @@ export class Conversion implements StoreObserver, OlderNodes {
     if (this.#known?.revision === members.revision && this.#known.list === list) return this.#known;
     const older = (list?.voters ?? []).map((voter) => isOlderVoter(voter, members));
     const isSwitched = list === undefined || (areMostVotersNew(list, members) && !older[0]);
-    this.#needsSurvey ||= !isSwitched && !this.#logs.hasHeads;
+    if (!isSwitched && !this.#logs.hasHeads) this.#isSurveyed = false;
     this.#known = { list, revision: members.revision, hasOlder: older.includes(true), isSwitched };
     return this.#known;
+  }
+
+  /** Whether this node's task keys may be outdated or incomplete. That includes a node whose own restart made the switch. */
+  get #needsSurvey(): boolean {
+    return (this.#voters.hasOlder || this.#keyCount > 0) && !this.#isSurveyed;
   }
 
   /** Whether the node that gets this node's calls on queues runs 0.10.0. */
@@ -127,7 +136,7 @@ export class Conversion implements StoreObserver, OlderNodes {
   }
 
   hasUnconverted(queue: string, head: Header | undefined): boolean {
-    return this.#needsSurvey || (this.#keys.has(queue) && !head?.convertedMs);
+    return !head?.convertedMs && (this.#needsSurvey || this.#keys.has(queue));
   }
 
   stored({ key }: Entry): void {
@@ -154,44 +163,19 @@ export class Conversion implements StoreObserver, OlderNodes {
     this.#parts.store.countBeside(keys * KEY_BYTES);
   }
 
-  finishVotes(): Promise<void> {
-    return this.#parts.cluster.conditional.finishVotes(isOlderKey);
+  /** See `Survey.finishVotes`. */
+  finishVotes(): Promise<boolean> {
+    return this.#survey.finishVotes();
   }
 
-  /** Gets every confirmed task key from a majority, unless this node has them. Resolves with whether it has. */
+  /** Gets the last state of every task key, unless this node has it. Resolves with whether it has. */
   async survey(): Promise<boolean> {
     if (!this.#needsSurvey) return true;
-    this.#surveying ??= this.#copyFromMajority().finally(() => {
+    this.#surveying ??= this.#survey.run().finally(() => {
       this.#surveying = undefined;
     });
-    if (await this.#surveying) this.#needsSurvey = false;
-    return !this.#needsSurvey;
-  }
-
-  async #copyFromMajority(): Promise<boolean> {
-    const { clock, cluster } = this.#parts;
-    const stop = new AbortController();
-    const copy = async ({ member, instance }: RunningVoter): Promise<boolean> => {
-      if (member === undefined) return this.finishVotes().then(() => true);
-      const { kind } = await cluster.replicaClient.ask<'job'>(member, { op: 'job', call: FINISH_VOTES }, SURVEY_MS);
-      if (kind !== 'ok') return false;
-      // A task that doesn't fit here would be left out of the log, and then be deleted.
-      let lacksTask = false;
-      const onUnheld = ({ key, bytes, gone }: HeldKey): void => {
-        lacksTask ||= bytes > 0 && !gone && isOlderKey(key);
-      };
-      return (await cluster.repair.takeFrom(member, instance, stop.signal, onUnheld)) !== 'failed' && !lacksTask;
-    };
-    let needed = majorityOf(cluster.voterTable.list?.voters.length ?? 1);
-    const copied = new Promise<boolean>((resolve) => {
-      const copies = cluster.latency.votersInOrder.map(
-        async (voter) => (await copy(voter)) && --needed === 0 && resolve(true),
-      );
-      void Promise.all(copies).then(() => resolve(false));
-    });
-    const isComplete = await within(clock, copied, SURVEY_MS);
-    stop.abort();
-    return isComplete === true;
+    if (await this.#surveying) this.#isSurveyed = true;
+    return this.#isSurveyed;
   }
 
   /** Writes the queue's task keys into its log. Resolves with whether the log has them all. */
@@ -260,10 +244,6 @@ export class Conversion implements StoreObserver, OlderNodes {
   #tallyOf(queue: string, { nowMs, clusterMs }: Draft): OlderTally {
     return tallyIn(this.#parts.store.get(keyOfTally(queue)), nowMs - clusterMs);
   }
-}
-
-function isOlderKey(key: string): boolean {
-  return isReservedKey(key) && splitOlderKey(key) !== undefined;
 }
 
 function mayBeNew({ version }: Entry, convertedMs: number): boolean {

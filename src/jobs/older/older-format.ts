@@ -7,7 +7,7 @@
 // A task's times are milliseconds from the write.
 
 import type { Entry } from '../../basics/entry.js';
-import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
+import { isReservedKey, RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import { FAILURES, isQueueName, isTaskId } from '../calls.js';
 import type { Row } from '../log/segment-codec.js';
 import { extended, KEPT_HOURS, NO_TALLY, type Tally } from '../log/tally.js';
@@ -31,6 +31,10 @@ export function splitOlderKey(key: string): { readonly queue: string; readonly i
   if (at < 0 || rest[at] === '#' || !isQueueName(queue)) return undefined;
   const id = rest.slice(at + 1);
   return rest[at] === '/' && isTaskId(id) ? { queue, id } : { queue };
+}
+
+export function isOlderKey(key: string): boolean {
+  return isReservedKey(key) && splitOlderKey(key) !== undefined;
 }
 
 export function keyOfTask(queue: string, id: string): string {

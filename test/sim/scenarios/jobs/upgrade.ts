@@ -77,7 +77,9 @@ export const queueUpgrade: Scenario = {
     storeOlderTask(cluster.nodes, leased.id, leased.leaseId);
     for (const id of waiting.slice(0, -1)) storeOlderTask(cluster.nodes, id);
 
-    const [first, ...others] = cluster.seats.slice(0, Math.floor(size / 2) + 1) as [Seat, ...Seat[]];
+    const majority = cluster.seats.slice(0, Math.floor(size / 2) + 1);
+    // In reverse, the coordinator's own restart makes the switch.
+    const [first, ...others] = (chance(rng, 0.5) ? majority : majority.toReversed()) as [Seat, ...Seat[]];
     await restartUpgraded(cluster, first);
     for (const seat of others) {
       await recovered(cluster);
@@ -93,7 +95,8 @@ export const queueUpgrade: Scenario = {
     const coordinator = node.core.cluster.listChanger.list?.voters[0]?.id;
     const rest = cluster.nodes.filter(({ id }) => id !== coordinator);
     storeOlderTask(rest, waiting.at(-1) as string);
-    const victim = chance(rng, 0.6) ? pick(rng, cluster.nodes.slice(1)) : undefined;
+    const mayCrash = cluster.nodes.filter((each) => each !== node);
+    const victim = chance(rng, 0.6) ? pick(rng, mayCrash) : undefined;
     if (victim) crashOnceLearned(cluster, last, victim, between(rng, 0, 20));
 
     let story: string | undefined;
