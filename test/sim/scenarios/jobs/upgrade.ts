@@ -20,8 +20,12 @@ const LEASE_MS = 600_000;
 function storeOlderTask(nodes: readonly SimNode[], id: string, leaseId = ''): void {
   const ms = nodes[0]?.core.clock.clusterMs() ?? 0;
   const fields = [ms, Number(id), leaseId ? 1 : 0, 5, 0, TTL_S * 1000, leaseId ? LEASE_MS : 0, id, leaseId];
-  const bytes = Buffer.from(`task1 ${fields.join(' ')}\n${id.padEnd(2000)}`);
-  const write = { key: keyOfTask(queue, id), bytes, ttlSeconds: TTL_S, version: { ms, logical: 1, origin: 'old' } };
+  storeOlderKey(nodes, id, `task1 ${fields.join(' ')}\n${id.padEnd(2000)}`);
+}
+
+function storeOlderKey(nodes: readonly SimNode[], id: string, text: string): void {
+  const version = { ms: nodes[0]?.core.clock.clusterMs() ?? 0, logical: 1, origin: 'old' };
+  const write = { key: keyOfTask(queue, id), bytes: Buffer.from(text), ttlSeconds: TTL_S, version };
   for (const { core } of nodes) {
     const createdMs = core.clock.nowMs();
     core.store.put({ ...write, createdMs, expiresAtMs: createdMs + TTL_S * 1000 });
@@ -34,8 +38,19 @@ function hasSwitched({ core: { cluster } }: SimNode): boolean {
   return older[0] === false && 2 * older.filter(Boolean).length < older.length;
 }
 
-async function restartUpgraded(cluster: SimCluster, seat: Seat): Promise<void> {
-  await cluster.leave(seat);
+/** A real node of 0.10.0 accepts votes on task keys, also after the switch. */
+function neverCloseKeys({ core }: SimNode): void {
+  Object.assign(core.cluster.registers.guard ?? {}, { isClosedToOlder: () => false });
+}
+
+function inVotingOrder({ nodes, seats }: SimCluster): readonly Seat[] {
+  const voters = nodes[0]?.core.cluster.listChanger.list?.voters ?? [];
+  return voters.flatMap(({ id }) => seats.filter(({ node }) => node?.id === id));
+}
+
+async function restartUpgraded(cluster: SimCluster, seat: Seat, isKilled: boolean): Promise<void> {
+  if (isKilled) cluster.world.kill(seat.node as SimNode);
+  else await cluster.leave(seat);
   Object.assign(seat.config, { protocol: PROTOCOL });
   cluster.start(seat);
 }
@@ -74,16 +89,21 @@ export const queueUpgrade: Scenario = {
     const callers = new Callers(world);
     const leased = { queue, id: callers.newId(), leaseId: callers.newId() };
     const waiting = Array.from({ length: 100 }, () => callers.newId());
+    const finished = callers.newId();
     storeOlderTask(cluster.nodes, leased.id, leased.leaseId);
+    storeOlderTask(cluster.nodes, finished);
     for (const id of waiting.slice(0, -1)) storeOlderTask(cluster.nodes, id);
 
-    const majority = cluster.seats.slice(0, Math.floor(size / 2) + 1);
-    // In reverse, the coordinator's own restart makes the switch.
-    const [first, ...others] = (chance(rng, 0.5) ? majority : majority.toReversed()) as [Seat, ...Seat[]];
-    await restartUpgraded(cluster, first);
+    for (const each of cluster.nodes) neverCloseKeys(each);
+
+    // A killed voter keeps its place in the list. So the coordinator's own restart may make the switch.
+    const endsWithCoordinator = chance(rng, 0.5);
+    const majority = (endsWithCoordinator ? inVotingOrder(cluster) : cluster.seats).slice(0, Math.floor(size / 2) + 1);
+    const [first, ...others] = (endsWithCoordinator ? majority.toReversed() : majority) as [Seat, ...Seat[]];
+    await restartUpgraded(cluster, first, endsWithCoordinator);
     for (const seat of others) {
       await recovered(cluster);
-      await restartUpgraded(cluster, seat);
+      await restartUpgraded(cluster, seat, endsWithCoordinator);
     }
     const node = first.node as SimNode;
     const last = others.at(-1)?.node as SimNode;
@@ -91,10 +111,11 @@ export const queueUpgrade: Scenario = {
       node.core.cluster.listChanger.list?.voters.some(({ instance }) => instance === last.self.instance) === true;
     await world.runUntil(() => isVoter() && hasSwitched(node), 90_000);
 
-    // The last write of 0.10.0 has missed the coordinator.
+    // The last writes of 0.10.0 have missed the coordinator.
     const coordinator = node.core.cluster.listChanger.list?.voters[0]?.id;
     const rest = cluster.nodes.filter(({ id }) => id !== coordinator);
     storeOlderTask(rest, waiting.at(-1) as string);
+    storeOlderKey(rest, finished, 'done1 mark done 1 0\n');
     const mayCrash = cluster.nodes.filter((each) => each !== node);
     const victim = chance(rng, 0.6) ? pick(rng, mayCrash) : undefined;
     if (victim) crashOnceLearned(cluster, last, victim, between(rng, 0, 20));
