@@ -15,8 +15,18 @@ export function holdersOf(replies: readonly Told[], version: Version): number {
   return replies.filter(({ decided, held }) => isAsNew(decided?.version) || isAsNew(held?.version)).length;
 }
 
+/**
+ * Whether the replies prove that no lock can take the place of this plain write. A voter that lacks the write proves
+ * nothing, because it may still promise a lock.
+ *
+ * @param needed how many of these voters must have the write
+ */
+export function isSafeFromLocks(replies: readonly Told[], version: Version, needed: number): boolean {
+  return holdersOf(replies, version) >= needed && !showsRivalLock(replies, version);
+}
+
 /** Whether the replies show a lock that has missed this plain write, or still might. */
-export function showsRivalLock(replies: readonly Told[], version: Version): boolean {
+function showsRivalLock(replies: readonly Told[], version: Version): boolean {
   const hasLock = ({ decided, mayBeLocked }: Told): boolean => !!mayBeLocked && !!decided && isLock(decided.version);
   return mayYieldToLock(replies, version) || replies.some(hasLock);
 }

@@ -12,7 +12,7 @@ import { within } from '../ports/timers.js';
 import type { KeyVersion } from '../wire/requests.js';
 import { LOWEST, type Told } from '../wire/votes.js';
 import { CopyCheck, showsNoVoteBeyond } from './copy-check.js';
-import { holdersOf, showsRivalLock } from './lock-check.js';
+import { holdersOf, isSafeFromLocks } from './lock-check.js';
 import type { PageQuery } from './member-lookups.js';
 import { type ListOutcome, type OpenVotes, QuorumLister } from './quorum-lister.js';
 import type { Quorums } from './quorums.js';
@@ -184,9 +184,8 @@ export class QuorumReader {
     if (outcome.kind !== 'found' || looked === undefined || isLock(outcome.entry.version)) return outcome;
     const needed = majorityOf(survey.list.voters.length);
     const { version } = outcome.entry;
-    const holders = holdersOf(looked, version) + Number(this.#hasJustStored({ key, version }, held));
-    const isSafe = holders >= needed && !showsRivalLock(looked, version);
-    return isSafe ? outcome : this.#checkForLock(outcome.entry, needed);
+    const neededOfLook = needed - Number(this.#hasJustStored({ key, version }, held));
+    return isSafeFromLocks(looked, version, neededOfLook) ? outcome : this.#checkForLock(outcome.entry, needed);
   }
 
   /**
@@ -207,7 +206,7 @@ export class QuorumReader {
     const { polls, writer } = this.#parts.voting;
     const replies = await polls.look(key, (told) => holdersOf(told, version) < needed);
     if (replies === 'silent') return NO_LIST;
-    if (typeof replies !== 'object' || !showsRivalLock(replies, version)) return outcomeOf(entry);
+    if (typeof replies !== 'object' || isSafeFromLocks(replies, version, needed)) return outcomeOf(entry);
     // This vote restores the lock or aborts it. A recall alone might ask only voters without a fence.
     if ((await writer.lineage(key)) === undefined) return NO_LIST;
     return combined(outcomeOf(entry), await writer.recall(key));

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { times } from './world/job-cluster.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
@@ -44,4 +44,23 @@ test.each([1, 2])('no current read returns a put that a lock then refuses, seed 
   }
   expect(refused.length).toBeGreaterThan(10);
   expect(refused.filter((text) => seen.has(text))).toEqual([]);
+});
+
+test('a read runs a vote if its second look misses a voter that has the write', async () => {
+  const site = new Site();
+  const [reader] = await site.startAll('n', [1, 2, 3], () => ({ seeds: [1], disk: new SimDisk() }));
+  await site.run(3);
+  const { cluster, clock, store } = reader.core;
+  const createdMs = clock.nowMs();
+  const version = { ms: clock.clusterMs(), logical: 1, origin: 'put' };
+  store.put({ key: 'k', bytes: Buffer.from('v'), ttlSeconds: 60, version, createdMs, expiresAtMs: createdMs + 60_000 });
+  // The voter that gets the write is silent afterwards, and the one that answers never gets it.
+  const look = cluster.polls.look.bind(cluster.polls);
+  vi.spyOn(cluster.polls, 'look').mockImplementation(async (key) =>
+    (await look(key)).map((told, at) => (at === 0 ? told : { kind: 'told' })),
+  );
+  const vote = vi.spyOn(cluster.conditional, 'lineage');
+
+  expect(await site.result(cluster.calls.read('k'))).toMatchObject({ kind: 'found', entry: { version } });
+  expect(vote).toHaveBeenCalledExactlyOnceWith('k');
 });

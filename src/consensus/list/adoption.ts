@@ -50,7 +50,7 @@ function winsAcrossEras(list: VoterList, own: VoterList, sight: Sight): boolean 
 /** Roots that have a working list ignore the volunteers, so they would never hear of a list without roots. */
 function outranksAsRoots(list: VoterList, other: VoterList, sight: Sight): boolean {
   if (sight.isRootless(list) || !sight.isRootless(other)) return false;
-  return holdsForMajority(list.voters, (voter) => sight.isRunning(voter) && !sight.hasLeft(voter, list));
+  return strengthOf(list, sight, (voter) => sight.hasLeft(voter, list)) === RUNNING;
 }
 
 /**
@@ -65,11 +65,15 @@ function isStronger(list: VoterList, own: VoterList, sight: Sight): boolean {
   const hasLeft = (voter: Voter): boolean => sight.hasLeft(voter, list) || (!isLater && sight.isSelf(voter, list));
   const strength = strengthOf(list, sight, hasLeft);
   const ownStrength = strengthOf(own, sight, (voter) => sight.hasLeft(voter, own));
-  return strength === ownStrength ? strength > 0 && isLater : strength > ownStrength;
+  return strength === ownStrength ? strength > ABSENT && isLater : strength > ownStrength;
 }
 
-/** Returns 2 if most of a list's voters are running, 1 if they are up again after a restart, and otherwise 0. */
+/** The strength of a list says what most of its voters are. */
+const ABSENT = 0;
+const RESTARTED = 1;
+const RUNNING = 2;
+
 function strengthOf(list: VoterList, sight: Sight, hasLeft: (voter: Voter) => boolean): number {
-  if (holdsForMajority(list.voters, (voter) => !hasLeft(voter) && sight.isRunning(voter))) return 2;
-  return holdsForMajority(list.voters, (voter) => !hasLeft(voter) && sight.isUp(voter, list)) ? 1 : 0;
+  if (holdsForMajority(list.voters, (voter) => !hasLeft(voter) && sight.isRunning(voter))) return RUNNING;
+  return holdsForMajority(list.voters, (voter) => !hasLeft(voter) && sight.isUp(voter, list)) ? RESTARTED : ABSENT;
 }
