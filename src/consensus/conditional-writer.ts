@@ -147,7 +147,7 @@ export class ConditionalWriter {
     const verdict = await this.#inTurn(key, READ);
     if (verdict.kind === 'lost' || (verdict.kind === 'waiting' && !verdict.isMinority)) return undefined;
     if (isPlain && (verdict.kind === 'waiting' || verdict.kind === 'full')) return undefined;
-    if (verdict.kind === 'busy') return 'busy';
+    if (verdict.kind === 'busy' || verdict.kind === 'lacking') return verdict.kind;
     return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
   }
 

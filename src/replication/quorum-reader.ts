@@ -179,10 +179,11 @@ export class QuorumReader {
     // The recall comes second, because it needs no vote if this node has the newest value by then.
     const outcome = isNewest ? stored : combined(stored, await this.#parts.voting.writer.recall(key));
     const finding = this.#findingOf(key, outcome, reading);
-    const failure = finding && (await this.#writeBack.spread(finding, survey));
-    if (failure !== undefined) return failure;
+    if (finding === undefined) return outcome;
+    const spread = await this.#writeBack.spread(finding, survey);
+    if (spread.kind === 'unreached') return spread;
     if (outcome.kind !== 'found' || looked === undefined || isLock(outcome.entry.version)) return outcome;
-    const needed = majorityOf(survey.list.voters.length);
+    const needed = spread.holders;
     const { version } = outcome.entry;
     const neededOfLook = needed - Number(this.#hasJustStored({ key, version }, held));
     return isSafeFromLocks(looked, version, neededOfLook) ? outcome : this.#checkForLock(outcome.entry, needed);
@@ -200,7 +201,11 @@ export class QuorumReader {
     return isNew && adopter.mayRead && !adopter.mayBeLocked(key);
   }
 
-  /** Looks again, now that a majority has the entry. See `lock-check.ts`. */
+  /**
+   * Looks again, now that the entry has been spread. See `lock-check.ts`.
+   *
+   * @param needed the number of voters that have stored it
+   */
   async #checkForLock(entry: Entry, needed: number): Promise<ReadOutcome> {
     const { key, version } = entry;
     const { polls, writer } = this.#parts.voting;
@@ -368,6 +373,7 @@ function combined(outcome: ReadOutcome, recalled: Recall): ReadOutcome {
   if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
   if (recalled === 'undecided') return NO_LIST;
   if (recalled === 'busy') return { kind: 'unreached', answered: 0, needed: 1, why: BUSY_VOTERS };
+  if (recalled === 'lacking') return { kind: 'unreached', answered: 0, needed: 1, why: LACKING_VOTERS };
   if (recalled?.version === undefined) return outcome;
   const version = versionIn(outcome);
   const order = version === undefined ? -1 : compareVersions(version, recalled.version);
@@ -390,6 +396,7 @@ export interface Recalled {
 /**
  * - `undecided`: too few voters answer, or this node doesn't know them yet.
  * - `busy`: the read needs a vote, and the voters have no memory for it.
+ * - `lacking`: the voters that answer are too full to tell.
  * - `undefined`: there are no voters, or they are waiting for old claims to expire.
  */
-export type Recall = Recalled | 'undecided' | 'busy' | undefined;
+export type Recall = Recalled | 'undecided' | 'busy' | 'lacking' | undefined;

@@ -101,7 +101,10 @@ export class VoterSurvey {
     };
   }
 
-  /** Resolves as soon as the answers that count are enough, or can't become a majority. */
+  /**
+   * Resolves as soon as the answers that count are enough, or can't become a majority. If all those voters have missed
+   * writes, it briefly waits for another. That one may have a value that an earlier read has returned.
+   */
   #attempt<Op extends SurveyOp>(
     list: VoterList,
     question: QuestionOf<Op>,
@@ -116,20 +119,32 @@ export class VoterSurvey {
     const covers = isVoter ? [cover] : [];
     const answers: VoterAnswer<Op>[] = [];
     let open = members.length;
+    let mayAllLack = !isVoter || this.#peers.state.now.hasMissedWrites;
     return new Promise((resolve) => {
       const end = (): void =>
         resolve([{ kind: 'surveyed', list, isVoter, ownCover: cover, answers, asked }, [...covers]]);
+      const endSoon = (): void => void this.#clock.setTimer(AGAIN.capMs, end);
+      const endIfEnough = (): void => {
+        const isEnough = haveAllValues(covers, needed, list.voters.length);
+        if (open === 0 || (isEnough && !mayAllLack)) end();
+        else if (isEnough) endSoon();
+      };
+      const count = (answer: ReplicaAnswer<SurveyOp>): void => {
+        covers.push(answer.cover ?? 'share');
+        mayAllLack &&= answer.mayLack === true;
+      };
       const asked = members.map(async (member) => {
         const heard = await this.askOne(member, list, question, deadlineMs);
         open--;
         if (heard !== undefined) answers.push(heard);
-        if (heard?.counts) covers.push((heard.answer as ReplicaAnswer<SurveyOp>).cover ?? 'share');
+        if (heard?.counts) count(heard.answer as ReplicaAnswer<SurveyOp>);
         // This voter may count in a moment, so don't wait long for silent ones.
-        else if (heard !== undefined) this.#clock.setTimer(AGAIN.capMs, end);
-        if (haveAllValues(covers, needed, list.voters.length) || open === 0 || covers.length + open < needed) end();
+        else if (heard !== undefined) endSoon();
+        if (covers.length + open < needed) end();
+        else endIfEnough();
         return heard;
       });
-      if (haveAllValues(covers, needed, list.voters.length) || open === 0) end();
+      endIfEnough();
     });
   }
 

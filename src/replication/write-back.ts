@@ -30,6 +30,13 @@ export interface Finding extends KeyVersion {
   readonly purges: PurgeStamp;
 }
 
+/** A majority of the voters has the finding, or is full. */
+interface Spread {
+  readonly kind: 'spread';
+  /** The size of a majority, or less if the other voters are full. */
+  readonly holders: number;
+}
+
 /** What a voter has, after it has been given the finding if it needed that. */
 type Holding = 'holds' | 'full' | 'unknown';
 
@@ -52,21 +59,21 @@ export class WriteBack {
   }
 
   /**
-   * Resolves with `undefined` once a majority of the voters has the finding. The other voters get it afterwards.
-   * Never rejects.
+   * Resolves once a majority of the voters has the finding. The other voters get it afterwards. Never rejects.
    *
    * @param first the answers in which the finding was made
    */
-  async spread(finding: Finding, first: Survey<'read'>): Promise<Unreached | undefined> {
+  async spread(finding: Finding, first: Survey<'read'>): Promise<Spread | Unreached> {
     const { clock } = this.#ports;
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
     let survey: Survey<'read'> | Unreached = first;
     for (let attempts = 0; survey.kind === 'surveyed'; attempts++) {
-      const spreading = this.#isHeldByMost(finding, survey, deadlineMs);
-      // A deletion is stored only after a majority has voted for it, and every read asks for those votes.
-      if (isDeletion(finding.version) || (await spreading)) return undefined;
-      await clock.sleep(ceilingMs(attempts, AGAIN));
       const needed = majorityOf(survey.list.voters.length);
+      const spreading = this.#giveToMost(finding, survey, deadlineMs);
+      // A deletion is stored only after a majority has voted for it, and every read asks for those votes.
+      const holders = isDeletion(finding.version) ? needed : await spreading;
+      if (holders !== undefined) return { kind: 'spread', holders };
+      await clock.sleep(ceilingMs(attempts, AGAIN));
       if (clock.monotonicMs() >= deadlineMs) return { kind: 'unreached', answered: 0, needed, why: NOT_HELD };
       survey = await this.#voters.ask<'read'>(() => questionFor(finding), deadlineMs);
     }
@@ -82,10 +89,16 @@ export class WriteBack {
   }
 
   /**
+   * Resolves with `Spread.holders`, or with `undefined` if too few voters count.
+   *
    * A full voter counts only after all other voters have had their chance. Otherwise one full and one dead voter would
    * stop all reads of the values that only the third has.
    */
-  #isHeldByMost(finding: Finding, { list, isVoter, asked }: Survey<'read'>, deadlineMs: number): Promise<boolean> {
+  #giveToMost(
+    finding: Finding,
+    { list, isVoter, asked }: Survey<'read'>,
+    deadlineMs: number,
+  ): Promise<number | undefined> {
     const needed = majorityOf(list.voters.length);
     const counts: Record<Holding, number> = { holds: 0, full: 0, unknown: 0 };
     if (isVoter) counts[this.#ownHolding(finding)]++;
@@ -93,10 +106,12 @@ export class WriteBack {
       const count = async (asking: Promise<VoterAnswer<'read'> | undefined>): Promise<void> => {
         const heard = await asking;
         counts[heard === undefined ? 'unknown' : await this.#holdingOf(heard, finding, list, deadlineMs)]++;
-        if (counts.holds >= needed) resolve(true);
+        if (counts.holds >= needed) resolve(needed);
       };
-      void Promise.all(asked.map(count)).then(() => resolve(counts.holds + counts.full >= needed));
-      if (counts.holds >= needed) resolve(true);
+      void Promise.all(asked.map(count)).then(() =>
+        resolve(counts.holds + counts.full >= needed ? counts.holds : undefined),
+      );
+      if (counts.holds >= needed) resolve(needed);
     });
   }
 

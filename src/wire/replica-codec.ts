@@ -58,7 +58,7 @@ import {
   type Sent,
   type Ticket,
 } from './requests.js';
-import { cover, listName, VOTE_TABLES, why } from './vote-codec.js';
+import { cover, listName, mayLack, VOTE_TABLES, why } from './vote-codec.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
 
 /** Why a request or response was rejected. Names the invalid field but never includes its content. */
@@ -102,7 +102,6 @@ const keys = many('keys', readKey);
 const version = required('version', readVersion, versionFields);
 const cursor = optional('cursor', textUpTo(MAX_CURSOR_BYTES));
 const witness = optional('witness', readWitness, witnessRow);
-const mayLack = flag('lacks');
 const isCatchingUp = flag('behind');
 const isBulk = flag('bulk');
 const pauseMs = optional('pause', readTime);

@@ -257,7 +257,7 @@ interface Replies {
     readonly list?: VoterList;
     readonly waitMs?: number;
     readonly cover?: Cover;
-  };
+  } & Admission;
   readonly change: { readonly outcome: ChangeOutcome };
   /** `entry` is what the call wrote, and `entries` what a batch wrote. Without `outcome`, the sender asks again. */
   readonly job: { readonly outcome?: JsonObject; readonly entry?: Entry; readonly entries?: readonly Entry[] };

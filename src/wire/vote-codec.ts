@@ -85,6 +85,7 @@ const readText = textUpTo(MAX_TEXT_BYTES);
 const readSeconds = upTo(MAX_WIRE_TTL_S);
 
 export const why: Field<string | undefined> = optional('why', readText);
+export const mayLack: Field<true | undefined> = flag('lacks');
 export const cover: Field<Cover | undefined> = optional('cover', readCover);
 const era = required('era', readEra, eraRow);
 const number = required('number', readCount);
@@ -263,7 +264,14 @@ const outcome: Field<ChangeOutcome> = {
 export const VOTE_TABLES: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpTables<Op> } = {
   vote: {
     question: table({ era, number, steps }),
-    reply: table({ cover, pauseMs: optional('pause', readCount), results: ifHas('data', results), list, waitMs }),
+    reply: table({
+      cover,
+      mayLack,
+      pauseMs: optional('pause', readCount),
+      results: ifHas('data', results),
+      list,
+      waitMs,
+    }),
   },
   change: {
     question: table({

@@ -131,8 +131,14 @@ export class Acceptor {
     const { pauseMs } = this;
     const reply: ReplicaReply<'vote'> =
       waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
-    return pauseMs > 0 ? { ...reply, pauseMs } : reply;
+    const admitted = this.mayLack ? { ...reply, mayLack: true as const } : reply;
+    return pauseMs > 0 ? { ...admitted, pauseMs } : admitted;
   };
+
+  /** Whether this voter may have had no room for a write that an earlier read has returned. */
+  get mayLack(): boolean {
+    return this.#peers.state.now.hasMissedWrites;
+  }
 
   /** Returns a promise if the values' expiry times have to be saved first. */
   #vote(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {

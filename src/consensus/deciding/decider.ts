@@ -153,7 +153,7 @@ export class Decider {
 
   /** Whether some voter's store has this version of the key, or a later one. */
   async isStored({ key, version }: KeyVersion): Promise<boolean> {
-    const outcome = await this.#polls.ask(lookAt(key), true);
+    const outcome = await this.#polls.ask(lookAt(key), { isData: true });
     const stored =
       outcome.kind === 'majority' ? outcome.told.map((each) => (each.isDecided ? each.decided : each.held)) : [];
     return stored.some((each) => each !== undefined && compareVersions(each.version, version) >= 0);
@@ -168,7 +168,7 @@ export class Decider {
   async look(key: string, isData = false, withValue = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
     const { clock } = this.#ports;
     const askedMs = clock.nowMs();
-    const outcome = await this.#polls.ask(withValue ? { ...lookAt(key), withValue } : lookAt(key), isData);
+    const outcome = await this.#polls.ask(withValue ? { ...lookAt(key), withValue } : lookAt(key), { isData });
     if (outcome.kind !== 'majority') return undefined;
     const state = stateOf(outcome.told);
     const { decided, isAgreed, newest } = state;

@@ -20,6 +20,10 @@ export class OwnLink implements VoterLink {
     return this.#adopter.cover;
   }
 
+  get mayLack(): boolean {
+    return this.#adopter.acceptor.mayLack;
+  }
+
   get pauseMs(): number {
     return this.#adopter.acceptor.pauseMs;
   }

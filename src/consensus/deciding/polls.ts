@@ -25,7 +25,7 @@ const SAME_WAIT_MS = 1000;
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
  * - `refused`: a voter has promised a higher ballot, or wants a later attempt. `isBusy` is set if the poll failed only
  *   because voters have used up their budget for registers.
- * - `full`: the voters have no room for the value.
+ * - `full`: `fullVoters` have no room for the value, and the others aren't a majority.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
  *   `isOneKey` is set if they vote on other keys. `isMinority` is set if the other voters could decide without them.
@@ -37,7 +37,8 @@ export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
   | { readonly kind: 'refused'; readonly promised: Ballot; readonly isBusy?: true }
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
-  | { readonly kind: 'full' | 'unsaved' | 'lacking' | 'silent' | 'none' };
+  | { readonly kind: 'full'; readonly fullVoters: readonly VoterLink[] }
+  | { readonly kind: 'unsaved' | 'lacking' | 'silent' | 'none' };
 
 /** `void` means that the offer can never be decided. After any other failure, it still may be. */
 export type OfferOutcome = PollOutcome | { readonly kind: 'void' };
@@ -53,6 +54,13 @@ interface PollRules {
   readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
   /** Like `wantsMore`, but the poll doesn't wait for silent voters. Both only see replies that include every value. */
   readonly prefersMore?: ((told: readonly Told[]) => boolean) | undefined;
+}
+
+interface AskOptions extends Pick<PollRules, 'prefersMore'> {
+  /** Whether the answers of blocked voters count. They know every value, but may lack a claim. */
+  readonly isData?: boolean;
+  /** The voters to ask before the others. */
+  readonly first?: readonly VoterLink[] | undefined;
 }
 
 /** Counts the votes for one step. For each voter that fails, it asks another. */
@@ -71,9 +79,11 @@ class Poll implements Asking {
   readonly #told: Told[] = [];
   /** The cover of each voter in `#told`. */
   readonly #covers: (Cover | undefined)[] = [];
+  /** Whether every voter in `#told` may have missed a write. */
+  #mayAllLack = true;
   #declined = 0;
   #promised: Ballot | undefined;
-  #isFull = false;
+  readonly #fullVoters: VoterLink[] = [];
   #refusals = 0;
   /** Number of voters that have refused because they have no memory for the key's register. */
   #busy = 0;
@@ -131,7 +141,10 @@ class Poll implements Asking {
   get #wantsMore(): boolean {
     const { needed, wantsMore, prefersMore } = this.#rules;
     if (this.#votes < needed) return false;
-    return wantsMore?.(this.#told) === true || (prefersMore?.(this.#told) === true && this.#prompt > 0);
+    if (wantsMore?.(this.#told)) return true;
+    // Such replies may prove too little, so `prefersMore` must not see them yet.
+    const isDoubtfulLook = this.step.kind === 'look' && this.#mayAllLack;
+    return (isDoubtfulLook || prefersMore?.(this.#told) === true) && this.#prompt > 0;
   }
 
   get #votes(): number {
@@ -193,7 +206,7 @@ class Poll implements Asking {
     if (result.kind === 'told') this.#addTold(link, result);
     if (result.kind === 'accepted') this.holders.push(link);
     if (result.kind === 'declined') this.#declined++;
-    if (result.kind === 'full') this.#isFull = true;
+    if (result.kind === 'full') this.#fullVoters.push(link);
     if (result.kind === 'unsaved') this.#able--;
     if (result.kind === 'refused') this.#addRefusal(link, result.promised);
   }
@@ -205,7 +218,8 @@ class Poll implements Asking {
     if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
 
-  #addTold({ cover }: VoterLink, told: Told): void {
+  #addTold({ cover, mayLack }: VoterLink, told: Told): void {
+    this.#mayAllLack &&= mayLack;
     this.#told.push(told);
     this.#covers.push(cover);
   }
@@ -225,7 +239,7 @@ class Poll implements Asking {
     if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined)
       return { kind: 'refused', promised: this.#promised, ...(this.#isBusy && { isBusy: true }) };
-    if (this.#waiting === 0 && this.#isFull) return { kind: 'full' };
+    if (this.#waiting === 0 && this.#fullVoters.length > 0) return { kind: 'full', fullVoters: this.#fullVoters };
     if (this.#waiting === 0) return { kind: this.#mayMissValue ? 'lacking' : 'silent' };
     return {
       kind: 'waiting',
@@ -284,18 +298,16 @@ export class Polls {
     return this.#adopter.list;
   }
 
-  /**
-   * Asks only a majority of the voters, unless one of them is slow to answer. Never rejects.
-   *
-   * @param isData whether the answers of blocked voters count. They know every value, but may lack a claim
-   */
-  ask(step: VoteStep, isData = false, prefersMore?: PollRules['prefersMore']): Promise<PollOutcome> {
+  /** Asks only a majority of the voters, unless one of them is slow to answer. Never rejects. */
+  ask(step: VoteStep, { isData = false, prefersMore, first }: AskOptions = {}): Promise<PollOutcome> {
     const { list, mayUseList } = this.#adopter;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     const needed = majorityOf(list.voters.length);
     const wantsMore = (told: readonly Told[]): boolean => this.#wantsMore(step, told, needed);
     const rules = { needed, isData, wantsMore, prefersMore };
-    return new Promise((resolve) => this.#poll(step, this.#askingOrder(list), rules, resolve));
+    const usual = this.#askingOrder(list);
+    const order = first ? usual.toSorted((a, b) => Number(first.includes(b)) - Number(first.includes(a))) : usual;
+    return new Promise((resolve) => this.#poll(step, order, rules, resolve));
   }
 
   /** Returns what a majority knows about the key, or `undefined` if voters are blocked or there is no usable list. */
@@ -303,7 +315,7 @@ export class Polls {
     key: string,
     prefersMore?: PollRules['prefersMore'],
   ): Promise<readonly Told[] | 'silent' | 'lacking' | undefined> {
-    const outcome = await this.ask(lookAt(key), false, prefersMore);
+    const outcome = await this.ask(lookAt(key), { prefersMore });
     if (outcome.kind === 'majority') return outcome.told;
     return outcome.kind === 'silent' || outcome.kind === 'lacking' ? outcome.kind : undefined;
   }

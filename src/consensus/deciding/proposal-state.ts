@@ -65,6 +65,11 @@ interface Lessons {
   needsValue: boolean;
   /** Whether the answers of blocked voters count. */
   passesBlocks: boolean;
+  /**
+   * The voters that had no room for a value. They are asked for promises first. If they are a majority, their answers
+   * don't show that value, so the next attempt needn't finish a vote that can never succeed.
+   */
+  fullVoters: readonly VoterLink[] | undefined;
   /** See `Proposal.lockSeconds`. */
   lockSeconds: number | undefined;
   /** The value that expired during an earlier attempt. */
@@ -102,6 +107,7 @@ export class ProposalState {
       above: undefined,
       needsValue: proposal.isSmall === true,
       passesBlocks: proposal.isData === true,
+      fullVoters: undefined,
       lockSeconds: proposal.lockSeconds,
       expired: undefined,
       obstacle: undefined,
@@ -141,7 +147,7 @@ export class ProposalState {
   giveUp(last?: Again): ProposalResult {
     if (this.mayTakeEffect) return { kind: 'unknown' };
     if (this.#isBusy) return { kind: 'busy' };
-    return { kind: last === 'lacking' ? last : 'undecided' };
+    return { kind: last === 'lacking' || last === 'full' ? 'lacking' : 'undecided' };
   }
 
   /** Looks at the last decision, without a vote. Returns the result if an earlier attempt has succeeded. */
@@ -151,7 +157,7 @@ export class ProposalState {
   }
 
   async #lookForOwn(): Promise<ProposalResult | undefined> {
-    const outcome = await this.polls.ask(lookAt(this.key), this.lessons.passesBlocks);
+    const outcome = await this.polls.ask(lookAt(this.key), { isData: this.lessons.passesBlocks });
     if (outcome.kind !== 'majority') return undefined;
     const state = stateOf(outcome.told);
     const { decided, isAgreed } = state;
@@ -224,6 +230,7 @@ export class ProposalState {
    */
   heard(outcome: PollOutcome, list: VoterList | undefined): PollOutcome {
     if (outcome.kind === 'refused') this.lessons.above = outcome.promised;
+    if (outcome.kind === 'full') this.lessons.fullVoters = outcome.fullVoters;
     this.#isBusy = outcome.kind === 'refused' && outcome.isBusy === true;
     return outcome.kind === 'majority' && !this.isMajority(outcome, list) ? { kind: 'silent' } : outcome;
   }

@@ -57,8 +57,8 @@ export const VOTERS: readonly Mutation[] = [
     caughtBy,
     scenario: 'cut-off-proposer',
     plant: both(
-      method(Polls, 'ask', (_, ask, step, countsWaiting) => {
-        const outcome = ask(step, countsWaiting);
+      method(Polls, 'ask', (_, ask, step, options) => {
+        const outcome = ask(step, options);
         return step.kind === 'accept' ? Promise.resolve({ kind: 'majority', told: [] }) : outcome;
       }),
       method(Polls, 'offer', (_, offer, step) => offer(step) && Promise.resolve({ kind: 'majority', told: [] })),

@@ -199,7 +199,7 @@ test.each([
     { kind: 'refused', promised: ballot(1), isBusy: true },
   ],
   ['not busy if the voters wait for a TTL limit', refuses(1), refuses(1), { kind: 'refused', promised: ballot(1) }],
-  ['full rather than silent', says({ kind: 'full' }), unreachable, { kind: 'full' }],
+  ['full rather than silent', says({ kind: 'full' }), unreachable, { kind: 'full', fullVoters: [expect.anything()] }],
   ['unsaved if a majority cannot save', says({ kind: 'unsaved' }), says({ kind: 'unsaved' }), { kind: 'unsaved' }],
   ['silent if only a minority cannot save', says({ kind: 'unsaved' }), unreachable, { kind: 'silent' }],
   ['silent if a reply has too many results', () => ({ results: [TOLD, TOLD] }), unreachable, { kind: 'silent' }],
@@ -226,7 +226,7 @@ test('a poll says if the waiting voters are too few to keep the others from deci
 
 test("in a read, a waiting voter that tells nothing doesn't count", async () => {
   const { time, polls } = polling({ b: waits(9000), c: () => undefined });
-  const outcome = polls.ask({ kind: 'look', key: 'k', ballot: ballot(0) }, true);
+  const outcome = polls.ask({ kind: 'look', key: 'k', ballot: ballot(0) }, { isData: true });
   await time.run(10);
   expect(await outcome).toMatchObject({ kind: 'waiting' });
 });
