@@ -16,7 +16,7 @@ from unittest import mock
 import repram
 from repram import connect, connect_async
 from repram._member_list import list_in
-from support import HEALTH, NODES, URLS, Silent, patience, served, through
+from support import HEALTH, NODES, URLS, Silent, clock_ahead, patience, served, through
 
 
 class Request(NamedTuple):
@@ -35,6 +35,7 @@ class Member:
         self.members: List[Member] = [self]
         self.requests: List[Request] = []
         self.is_dead = self.is_draining = self.is_cut_off = False
+        self.is_node = True
         self.successor: Optional[Member] = None
         member = self
 
@@ -48,7 +49,8 @@ class Member:
                 content = b"" if body or self.command == "HEAD" else member.url.encode()
                 with suppress(OSError):
                     self.send_response(status)
-                    for name, value in {"X-REPRAM-Node": "1", "Content-Length": len(content), **headers}.items():
+                    node_headers = {"X-REPRAM-Node": "1", **headers} if member.is_node else {}
+                    for name, value in {"Content-Length": len(content), **node_headers}.items():
                         self.send_header(name, str(value))
                     self.end_headers()
                     self.wfile.write(content)
@@ -64,6 +66,8 @@ class Member:
 
     def respond(self, request: Request) -> Tuple[int, Dict[str, object]]:
         self.requests.append(request)
+        if not self.is_node:
+            return 404, {}
         headers: Dict[str, object] = {"X-REPRAM-Cut-Off": "true"} if self.is_cut_off else {}
         place = f"{self.cluster} {self.enclave}"
         addresses = [member.address for member in self.members]
@@ -320,6 +324,34 @@ class Strays(StandIns):
         self.restart_alone(self.b)
         self.c.is_dead = False
         self.assertEqual(client.get("k"), self.c.url)
+
+    def assert_only_checked_after(self, change: Callable[[], None]) -> None:
+        """`change` gives the learned address of `b` to a stranger while the client is idle."""
+        client = self.client(token="secret", discover=True)
+        self.a.is_dead = self.c.is_dead = True
+        client.get("k")
+        change()
+        self.c.is_dead = False
+        self.b.requests.clear()
+        with clock_ahead(2):
+            client.put("k", "value")
+        self.assertEqual({(one.path, one.has_token) for one in self.b.requests}, {(HEALTH, False)})
+
+    def test_another_cluster_at_a_learned_address_gets_no_value_and_no_token(self) -> None:
+        self.assert_only_checked_after(lambda: self.restart_alone(self.b))
+
+    def test_another_server_at_a_learned_address_gets_no_value_and_no_token(self) -> None:
+        self.assert_only_checked_after(lambda: setattr(self.b, "is_node", False))
+
+    def test_checks_a_learned_member_once_after_a_pause(self) -> None:
+        client = self.client()
+        self.a.is_dead = self.c.is_dead = True
+        client.get("k")
+        self.b.requests.clear()
+        with mock.patch("repram._nodes._IN_TOUCH", 60), clock_ahead(61):
+            client.get("k")
+            client.get("k")
+        self.assertEqual([one.path == HEALTH for one in self.b.requests], [True, False, False])
 
     def test_follows_a_lone_node_that_restarts(self) -> None:
         self.a.members = [self.a]

@@ -80,6 +80,10 @@ class Members:
             self._named[url] = cluster, urllib.parse.unquote(answer.headers.get("x-repram-enclave", ""))
         self._checked.add(url)
 
+    def forget_name(self, url: str) -> None:
+        """Call this if a server that isn't a node has answered at a learned address."""
+        self._named.pop(url, None)
+
     def heard_list(self, url: str, line: str) -> None:
         found = list_in(line, self._scheme)
         if found is None:

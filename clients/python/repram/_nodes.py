@@ -59,6 +59,9 @@ _MOVED = (301, 302, 307, 308)
 # Timeout in seconds for asking whether a node is ready. It allows time to set up a new connection.
 _READY = 2
 
+# No machine is retired and restarted within this many seconds of its last response.
+_IN_TOUCH = 1
+
 # How often an event loop checks whether a search has found a member, in seconds.
 _SEARCH_STEP = 0.005
 
@@ -509,7 +512,7 @@ class Nodes:
 
     async def vet(self, url: str, attempt: Attempt, must_check: bool = False) -> bool:
         """Raises if the node shouldn't get the attempt's call. Returns whether that took a health check."""
-        is_checked = must_check or self.members.needs_check(url, self.urls[0])
+        is_checked = must_check or self.members.needs_check(url, self.urls[0]) or self._may_have_changed_hands(url)
         is_checked = is_checked or (url in self.identities.of and self.identities.needs_check(url))
         if is_checked:
             health = attempt.call.aside(_HEALTH)
@@ -520,6 +523,10 @@ class Nodes:
                 raise NotReachable(f"{url} is cut off from its cluster")
         await self._reject_if_foreign(url, attempt, is_checked)
         return is_checked
+
+    def _may_have_changed_hands(self, url: str) -> bool:
+        """Whether a learned address has been quiet for so long that a stranger may have it now."""
+        return url not in self.members.given and now() - self.liveness[url].heard_at > _IN_TOUCH
 
     async def _reject_if_foreign(self, url: str, attempt: Attempt, may_ask: bool) -> None:
         await self._reject_if_stray(url, attempt.call.limits)
@@ -709,6 +716,8 @@ class Nodes:
                 self.liveness[url].heard()
                 if call.path == _HEALTH and is_given and not self.identities.of[url].is_known:
                     self.identities.heard(url, Answer(response.status, {}))
+                if call.path == _HEALTH and not is_given:
+                    self.members.forget_name(url)
             return
         self.has_answered = True
         self.identities.too_old.discard(url)

@@ -2,6 +2,7 @@ import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { sessionRefusal } from '../connection/session-calls.js';
+import type { SessionAnswer } from '../connection/session-frames.js';
 import { eventsOfPoll, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
 import { Busy, ClientError, isDenial, isPassing, NotReachable, Refused, stillBusy, unreachable } from '../errors.js';
 import { onAbort, type Stopwatch, stopwatch } from '../time.js';
@@ -412,7 +413,7 @@ async function* changesBySession(
 ): AsyncGenerator<WatchEvent, boolean, undefined> {
   let last = since;
   for (let isFirst = true; ; isFirst = false) {
-    const answer = await nodes.linkTo(url).askChanges(`${last ?? ''}\n${prefix}`, signal);
+    const answer = await poll(nodes, url, `${last ?? ''}\n${prefix}`, signal);
     if (answer === undefined) return !isFirst;
     const { status, body } = answer;
     if (status !== 200) throw sessionRefusal(url, answer);
@@ -423,4 +424,16 @@ async function* changesBySession(
       if (isFirst || event.kind !== 'hello') yield event;
     }
   }
+}
+
+async function poll(
+  nodes: Nodes,
+  url: string,
+  body: string,
+  signal: AbortSignal | undefined,
+): Promise<SessionAnswer | undefined> {
+  const link = nodes.linkTo(url);
+  // The caller may have paused for so long that the poll needs a new session, which gets the token.
+  if (link.isLearned) await nodes.admit(url, signal);
+  return link.askChanges(body, signal);
 }

@@ -280,6 +280,8 @@ export class HttpChannel {
     const cancel = everyTick(MEMBERS_MS, () => {
       // Another stream may have just asked.
       if (performance.now() - this.#membersAskedMs < MEMBERS_MS / 2 || members.isIndirect()) return;
+      // While nobody reads the stream, we don't notice if a stranger takes over the address.
+      if (this.#parts.isLearned && !this.#liveness.isInTouch) return;
       this.#membersAskedMs = performance.now();
       const ask = (signal: AbortSignal) =>
         this.#exchangeOnce(

@@ -23,6 +23,9 @@ export const DROPPED_MS = 2000;
 /** After this long without a response, the node or the connection may be gone. */
 export const STALE_MS = 5000;
 
+/** No machine is retired and restarted this soon after its last response. */
+const IN_TOUCH_MS = 1000;
+
 export const TICK_MS = 100;
 
 /** A session starts its watch up to a tick late, and its ping needs time to return. */
@@ -81,6 +84,7 @@ export class Liveness {
   readonly #checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>;
   readonly #monitor: Monitor = new Monitor(this);
   #heardMs = Number.NEGATIVE_INFINITY;
+  #heardWallMs = Number.NEGATIVE_INFINITY;
   #responses = 0;
   #saidCutOff = false;
   #pauses = 0;
@@ -110,6 +114,7 @@ export class Liveness {
   heard(isCutOff = false): void {
     this.#saidCutOff = isCutOff;
     this.#heardMs = performance.now();
+    this.#heardWallMs = Date.now();
     this.#responses++;
   }
 
@@ -136,6 +141,11 @@ export class Liveness {
 
   wasHeardWithin(ms: number): boolean {
     return this.quietMs <= ms;
+  }
+
+  /** Whether the process that responded last must still have the address. Only the wall clock counts sleep. */
+  get isInTouch(): boolean {
+    return this.wasHeardWithin(IN_TOUCH_MS) && Date.now() - this.#heardWallMs <= IN_TOUCH_MS;
   }
 
   /** Returns a function to call when the call ends. */

@@ -15,7 +15,8 @@ interface Client {
  * Keeps a client in the cluster whose members it has learned, because addresses get reused.
  *
  * A learned address must name our cluster id and enclave before it gets a call. A node in use that names another id
- * is kept only if its cluster has replaced ours. After any connection has failed, each node is checked again.
+ * is kept only if its cluster has replaced ours. After any connection has failed, each node is checked again. A learned
+ * address is also checked after a pause, because `fetch` replaces a closed connection without telling us.
  */
 export class MemberChecks {
   readonly #members: Members;
@@ -42,7 +43,7 @@ export class MemberChecks {
   /** False if the node needs a health check and `errorIfNotOurs` first. */
   accepts(link: Link): boolean {
     if (!this.isOurs(link)) return false;
-    if (link.isLearned) return this.#passed.get(link) === this.#doubts;
+    if (link.isLearned) return this.#passed.get(link) === this.#doubts && link.liveness.isInTouch;
     return (this.#passed.get(link) ?? 0) === this.#doubts || this.#members.othersThan(link).length === 0;
   }
 

@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parseMemberList } from '../../../src/client/connection/member-list.js';
 import { createClient } from '../../../src/client/create-client.js';
 import type { ConnectOptions } from '../../../src/client/types.js';
@@ -76,11 +76,13 @@ test('a client with a token needs https or the option, and checks an address wit
   ]);
 });
 
-test.for([
+const STRANGERS = [
   ['another cluster', () => ({ 'x-repram-cluster-id': 'other' })],
   ['another enclave', () => ({ 'x-repram-enclave': 'other' })],
   ['another server', () => new Response('not found', { status: 404 })],
-] as const)('a learned address that now leads to %s gets no call and no token', async ([, stranger]) => {
+] as const;
+
+test.for(STRANGERS)('a learned address that now leads to %s gets no call and no token', async ([, stranger]) => {
   const { client, hosts, requests, readAfterLoss } = cluster('https://a:8080', { token: 'secret' });
   await readAfterLoss();
   hosts['b'] = undefined;
@@ -89,6 +91,44 @@ test.for([
   requests.length = 0;
   await expect(client.get('key')).rejects.toMatchObject({ code: 'not_reachable' });
   expect(requests.filter(({ url, token }) => url.startsWith('https://b') && token !== null)).toEqual([]);
+});
+
+/** Stops both clocks, but no timers. */
+function stopClocks(): void {
+  vi.useFakeTimers({ toFake: ['Date', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
+describe.for([
+  ['was idle', () => vi.advanceTimersByTime(2000)],
+  ['slept', () => vi.setSystemTime(Date.now() + 2000)],
+] as const)('while the client %s', ([, passTime]) => {
+  test.for(STRANGERS)('%s took its learned address, and gets no call and no token', async ([, stranger]) => {
+    stopClocks();
+    const { client, hosts, requests, readAfterLoss } = cluster('https://a:8080', { token: 'secret' });
+    await readAfterLoss();
+    passTime();
+    hosts['a'] = () => ({});
+    hosts['b'] = stranger;
+    requests.length = 0;
+    await client.put('key', 'value');
+    expect(requests.filter(({ url }) => url.startsWith('https://b'))).toEqual([
+      { url: 'https://b:8080/v1/health', token: null },
+    ]);
+  });
+});
+
+test('a learned address is checked once after a pause, and not between calls', async () => {
+  stopClocks();
+  const { client, requests, readAfterLoss } = cluster('http://a:8080');
+  await readAfterLoss();
+  vi.advanceTimersByTime(2000);
+  requests.length = 0;
+  for (let calls = 0; calls < 4; calls++) {
+    await client.get('key');
+    vi.advanceTimersByTime(900);
+  }
+  expect(requests.map(({ url }) => url.endsWith('/v1/health'))).toEqual([true, false, false, false, false]);
 });
 
 /** Makes these hosts one cluster. */
@@ -139,7 +179,7 @@ test('a cut-off node keeps the local calls, unmarked, and loses the others', asy
   expect(requests.map(({ url }) => url)).toEqual(['http://a:8080/v1/data/key']);
 });
 
-test('REPRAM_DISCOVER stands for the option', async ({ onTestFinished }) => {
+test('REPRAM_DISCOVER stands for the option', async () => {
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('REPRAM_DISCOVER', 'false');
   await expect(cluster('http://a:8080').readAfterLoss()).rejects.toMatchObject({ code: 'not_reachable' });
