@@ -97,6 +97,7 @@ export class Nodes {
   close(): void {
     this.#isClosed = true;
     this.cluster.close();
+    this.members?.close();
     for (const link of this.#links.values()) link.close();
   }
 
