@@ -1,4 +1,5 @@
 import { ApiClient } from '../api/client/api-client.js';
+import { isLoopback } from '../config/checks.js';
 import type { NodeUrl } from '../contract/http-api.js';
 import { type ClientFlags, type ClientIo, clientTokenOf, givenNodes } from './client-options.js';
 import { isTransient } from './errors.js';
@@ -15,10 +16,19 @@ export function clientsOf(given: ClientIo, flags: ClientFlags, adminToken?: stri
   const options = { timeoutMs: flags.timeout, adminToken, token: clientTokenOf(io) };
   const at = ({ origin, prefix }: NodeUrl): ApiClient =>
     new ApiClient(
-      { request: io.request, openStream: io.openStream, pause: io.pause },
+      { request: io.request, openStream: io.openStream, pause: io.pause, isThisMachine },
       { url: origin + prefix, ...options },
     );
   return [at(first), ...others.map(at)];
+}
+
+/** Few commands need this, so its modules load late. */
+async function isThisMachine(host: string): Promise<boolean> {
+  const { systemNetwork } = await import('../host/address/local-network.js');
+  const own = systemNetwork.addresses();
+  const ips = await systemNetwork.resolve(host);
+  // Debian resolves the machine's own name to 127.0.1.1.
+  return ips.some((ip) => own.includes(ip) || isLoopback(ip));
 }
 
 /** How long to wait for a node before also trying the next one, in milliseconds. */

@@ -70,6 +70,9 @@ export const MEMBERS_CUT_SHORT = '+';
 /** Names the cause of a refusal with one of `ERROR_CODES`. */
 export const ERROR_HEADER = 'X-REPRAM-Error';
 
+/** In a 401 from a node without an admin token: the loopback URL at which that node takes admin requests. */
+export const ADMIN_URL_HEADER = 'X-REPRAM-Admin-Url';
+
 /** The status for a change that has missed its deadline. */
 export const LATE_STATUS = 408;
 

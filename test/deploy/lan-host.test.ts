@@ -21,13 +21,10 @@ async function adminAt(url: string, ...flags: string[]): Promise<string> {
   return (await machine.cli('nodes', 'ls', '--url', url, ...flags)).split('\t')[0] ?? '';
 }
 
-/** Returns the loopback URL that a node names when it rejects an admin command. */
-async function advisedBy(url: string, ...flags: string[]): Promise<string> {
-  const error = await adminAt(url, ...flags).then(
-    () => 'the command was accepted',
-    ({ stderr }) => stderr,
-  );
-  return /its own machine, at (\S+)\. /.exec(error)?.[1] ?? error;
+/** Returns the loopback URL that a node names when it rejects an admin request. */
+async function advisedBy(url: string, curlFlags = ''): Promise<string> {
+  const answer = await machine.sh(`curl -sg --noproxy '*' ${curlFlags} '${url}/v1/cluster/nodes'`);
+  return /its own machine, at (\S+)\. /.exec(answer)?.[1] ?? answer;
 }
 
 describe.runIf(hasNamespaces)('a node whose --host is a LAN address', () => {
@@ -38,11 +35,18 @@ describe.runIf(hasNamespaces)('a node whose --host is a LAN address', () => {
   });
   afterEach(() => machine.remove());
 
-  test.each(['10.0.0.1', 'fd00::1'])('takes admin commands at localhost, but not at %s', async (host) => {
+  test.each(['10.0.0.1', 'fd00::1'])('takes admin requests at localhost, but not at %s', async (host) => {
     const url = await start('a', host);
     expect(await advisedBy(url)).toBe('http://127.0.0.1:8080');
     expect(await adminAt('localhost:8080')).toBe('a');
     await machine.cli('drain', '--yes');
+    await expect.poll(() => machine.sh('ss -Hltn')).toBe('');
+  });
+
+  test.each(['10.0.0.1', 'fd00::1'])('gets the commands that its own machine sends to %s', async (host) => {
+    const url = await start('a', host);
+    expect(await adminAt(url)).toBe('a');
+    await machine.cli('drain', '--yes', '--url', url);
     await expect.poll(() => machine.sh('ss -Hltn')).toBe('');
   });
 
@@ -56,6 +60,7 @@ describe.runIf(hasNamespaces)('a node whose --host is a LAN address', () => {
     const url = await start('b', '10.0.0.2');
     expect(machine.log).toMatch(/"node":"b".*localhost:8080 is not this node/);
     expect(await adminAt(await advisedBy(url))).toBe('b');
+    expect(await adminAt(url)).toBe('b');
     expect(await adminAt('localhost:8080')).toBe('a');
   });
 
@@ -65,7 +70,8 @@ describe.runIf(hasNamespaces)('a node whose --host is a LAN address', () => {
     const files = await certificates.issue('ca', 'a', { names: ['10.0.0.1', 'localhost'] });
     const url = await start('a', '10.0.0.1', '--tls-cert-file', files.tlsCertFile, '--tls-key-file', files.tlsKeyFile);
     const trust = ['--ca-file', certificates.path('ca.pem')];
-    expect(await advisedBy(url, ...trust)).toBe('https://localhost:8080');
+    expect(await advisedBy(url, `--cacert ${certificates.path('ca.pem')}`)).toBe('https://localhost:8080');
+    expect(await adminAt(url, ...trust)).toBe('a');
     expect(await adminAt('https://localhost:8080', ...trust)).toBe('a');
   });
 });

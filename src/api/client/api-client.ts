@@ -77,6 +77,7 @@ import {
   ttlQuery,
   unreachable,
 } from './exchange.js';
+import { loopbackOriginIn } from './loopback-origin.js';
 
 /** Maximum size of a JSON response. Far larger than a full page of maximum-length keys. */
 const MAX_JSON_BYTES = 256 * 1024 * 1024;
@@ -107,6 +108,8 @@ export class ApiClient {
   readonly #keyPaths = new KeyPaths();
   readonly #upstream = new UpstreamCheck();
   #isCutOff = false;
+  /** Where management requests go, once the node has refused one that didn't come through loopback. */
+  #loopbackOrigin: string | undefined;
 
   constructor(ports: ApiClientPorts, options: ApiClientOptions) {
     const node = parseNodeUrl(options.url);
@@ -389,12 +392,19 @@ export class ApiClient {
     }
   }
 
-  /** Sends a management request. Never follows redirects, so the admin token only reaches the configured node. */
+  /** Sends a management request. Never follows redirects, so the admin token only reaches the configured URL. */
   #manage(method: HttpCall['method'], path: string, body?: Uint8Array): Promise<HttpAnswer> {
-    const call = { method, headers: this.#authorization, maxBytes: MAX_JSON_BYTES, ...(body && { body }) };
-    return this.#ask(path, async (place, timeoutMs) =>
-      this.#identified(path, await this.#ports.request({ ...call, ...place, timeoutMs })),
-    );
+    const { request } = this.#ports;
+    const call = { method, maxBytes: MAX_JSON_BYTES, ...(body && { body }) };
+    return this.#ask(path, async (place, timeoutMs) => {
+      if (this.#loopbackOrigin === undefined) {
+        const answer = await request({ ...call, ...place, headers: this.#authorization, timeoutMs });
+        if (answer.status === 401)
+          this.#loopbackOrigin = await loopbackOriginIn(answer, place.origin, this.#ports, timeoutMs);
+        if (answer.status !== 401 || this.#loopbackOrigin === undefined) return this.#identified(path, answer);
+      }
+      return request({ ...call, origin: this.#loopbackOrigin, path, timeoutMs });
+    });
   }
 
   #call(call: ClientCall): Promise<HttpAnswer> {

@@ -7,6 +7,8 @@ export interface ApiClientPorts {
   readonly openStream?: OpenHttpStream;
   /** Resolves after `ms`, or as soon as `signal` aborts. Defaults to a real timer. */
   readonly pause?: (ms: number, signal: AbortSignal) => Promise<void>;
+  /** Whether a host is the machine that we run on. Without this, admin requests never move to loopback. */
+  readonly isThisMachine?: (host: string) => Promise<boolean>;
 }
 
 export interface ApiClientOptions {

@@ -59,7 +59,7 @@ export const FORCE_HINT = ' (on the command line: --force)';
 /** HTTP statuses that mean a request was rejected, and the hint to append for each. */
 const REFUSALS: ReadonlyMap<number | undefined, string> = new Map([
   [400, ''],
-  [401, ` (set the token in ${TOKEN_VARIABLES.join(' or ')}; if the node has none, pass its loopback URL as --url)`],
+  [401, ` (set the token in ${TOKEN_VARIABLES.join(' or ')}; if the node has none, run this command on its machine)`],
   [403, ` (set the token in ${TOKEN_VARIABLES.join(' or ')})`],
 ]);
 

@@ -1,5 +1,6 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { ADMIN_URL_HEADER } from '../../contract/http-api.js';
 import { quoted } from '../../runtime/text.js';
 import type { RawHeaders } from './replies.js';
 import { schemeOf } from './request-target.js';
@@ -41,7 +42,8 @@ export class AdminAccess {
       const why = whyNotLocal(req);
       if (why === undefined) return undefined;
       const url = this.#loopbackUrl();
-      return unauthorized(`${LOCAL_ONLY}${url ? `, at ${url}` : ''}. ${ADVICE}. This request ${why}`);
+      const refusal = unauthorized(`${LOCAL_ONLY}${url ? `, at ${url}` : ''}. ${ADVICE}. This request ${why}`);
+      return url ? { ...refusal, headers: [...refusal.headers, ADMIN_URL_HEADER, url] } : refusal;
     }
     const token = shownToken(req);
     if (token === undefined) return unauthorized('Admin token required: send it as Authorization: Bearer TOKEN');

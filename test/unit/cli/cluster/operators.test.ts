@@ -137,7 +137,7 @@ describe('the admin token', () => {
     expect(ran.stderr).toContain(
       `returned ${status}: no (set the token in REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE`,
     );
-    expect(ran.stderr.includes('its loopback URL as --url')).toBe(status === 401);
+    expect(ran.stderr.includes('run this command on its machine')).toBe(status === 401);
   });
 });
 
