@@ -58,13 +58,8 @@ export interface DataRoute extends AnyRoute {
   readonly countedAs: CountedCall | ((method: string) => CountedCall | undefined) | 'none';
   /** Lets read-only tokens use every method. By default, they can only use GET and HEAD. */
   readonly permission?: 'read';
-  /**
-   * By default, a removed node rejects a request when it arrives, and again after its body.
-   *
-   * - `finishes`: a request that arrived before the removal reaches its handler.
-   * - `serves`: the route works as usual.
-   */
-  readonly afterRemoval?: 'finishes' | 'serves';
+  /** By default, a removed node rejects a request when it arrives, and again after its body. */
+  readonly servesAfterRemoval?: true;
 }
 
 /** A route for clients that is about this node, such as its status. It keeps working after a removal. */

@@ -69,7 +69,7 @@ export class RoutedRequest implements RouteRequest {
     if (!result.ok) throw new RejectedBody(badBodyReply(result.reason, this.#maxBytes));
     // The node may have been removed while the body was arriving. It is then already handing its data over.
     const isRemoved = this.#parts.core.state.now.removal !== undefined;
-    if (isRemoved && this.route.kind === 'data' && this.route.afterRemoval === undefined)
+    if (isRemoved && this.route.kind === 'data' && !this.route.servesAfterRemoval)
       throw new RejectedBody(REMOVED_REPLY);
     return result.bytes;
   }

@@ -280,7 +280,7 @@ export class Router {
     if (asksForMembers) this.#parts.memberList.tell(req, res);
     if (successor !== undefined) return sendReply(res, redirectReply(req, successor, request));
     if (isDraining) return sendReply(res, DRAINING_REPLY);
-    if (removal !== undefined && route.afterRemoval !== 'serves') return sendReply(res, REMOVED_REPLY);
+    if (removal !== undefined && !route.servesAfterRemoval) return sendReply(res, REMOVED_REPLY);
     return this.#serve(request);
   }
 

@@ -124,16 +124,15 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     kind: 'data',
     names: 'none',
     countedAs: 'none',
-    afterRemoval: 'serves',
+    servesAfterRemoval: true,
     methods: { READ: ({ events }, request) => events.stream(request) },
   },
-  // The tools call the other routes with the caller's token. Those check names, write access and a removal.
+  // The tools call the other routes with the caller's token. Those check names and write access.
   [MCP_PATH]: {
     kind: 'data',
     names: 'none',
     countedAs: MCP_CALL,
     permission: 'read',
-    afterRemoval: 'finishes',
     aliases: [`${MCP_PATH}/`],
     isOff: (config) => config.noMcp === true,
     maxBodyBytes: MAX_MCP_BYTES,
@@ -244,7 +243,6 @@ function jobRoute(call: JobRoute): Route {
     kind: 'data',
     names: call.names,
     countedAs: call,
-    afterRemoval: 'finishes',
     // The call validates the queue's name, as it does in a session.
     parseSubject: (encoded) => accept(percentDecode(encoded) ?? encoded),
     maxBodyBytes: MAX_TASK_BYTES,

@@ -215,6 +215,9 @@ describe('routes for clients', () => {
       { method: 'PUT', path: '/v1/data/ours:k', body: 'value' },
       { method: 'POST', path: '/v1/read', body: '{"keys":["k"]}' },
       { method: 'POST', path: '/v1/change', body: '{"changes":[{"key":"k","value":"v"}]}' },
+      { method: 'POST', path: '/v1/queues/q/add', body: 'task' },
+      { method: 'POST', path: '/v1/increment?key=ours:k', body: 'unwanted' },
+      { method: 'POST', path: '/mcp', body: '{"jsonrpc":"2.0","id":1,"method":"ping"}' },
     ];
     const waiting = [];
     for (const { method, path, body } of uploads) {
