@@ -3,7 +3,6 @@ import type { Counter, Metrics } from './ports.js';
 /** The bounded tables that have no metric of their own. These names appear in the metrics. */
 export type BoundedTable =
   | 'cache_changes'
-  | 'expired_tasks'
   | 'expired_writes'
   | 'job_senders'
   | 'operations'
