@@ -6,8 +6,8 @@ import { whyNotServing } from '../gossip/state/node-state.js';
 import type { RootSource } from '../omega/seeds.js';
 import { Ticker } from '../ports/timers.js';
 import { electorsOf, type Voter } from '../wire/voter-list.js';
-import { isMissing } from './assessment.js';
 import { isVolunteer, mayRemove, needsRoot } from './authority.js';
+import { isMissing } from './node-facts.js';
 import { lostMembers, type Operations } from './operations.js';
 import type { Parts } from './parts.js';
 

@@ -1,5 +1,6 @@
 import { listed } from '../basics/text.js';
-import { byEnclave, type NodeFacts, type NodesWarning } from './assessment.js';
+import type { NodesWarning } from './assessment.js';
+import { byEnclave, type NodeFacts } from './node-facts.js';
 
 type Parent = Pick<NodeFacts, 'id' | 'enclave' | 'state' | 'answer'>;
 

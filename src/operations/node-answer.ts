@@ -1,7 +1,7 @@
 import type { HostPort } from '../basics/address.js';
 import type { VotersReport } from '../consensus/list/voter-status.js';
 import type { NodeInfo } from '../wire/message.js';
-import type { Problems } from './assessment.js';
+import type { Problems } from './node-facts.js';
 
 /** A node's storage usage and limit. `maxBytes` is Infinity if there is no limit. */
 export interface Storage {

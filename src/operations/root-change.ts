@@ -2,7 +2,8 @@
 
 import { formatHostPort } from '../basics/address.js';
 import { listed } from '../basics/text.js';
-import { type NodeFacts, type NodesWarning, withoutBystanders } from './assessment.js';
+import { type NodesWarning, withoutBystanders } from './assessment.js';
+import type { NodeFacts } from './node-facts.js';
 import type { NodeReport } from './operations.js';
 
 const REFRESH = 'repram-node omega refresh';

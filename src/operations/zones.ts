@@ -2,7 +2,7 @@ import { groupBy } from '../basics/group-by.js';
 import { majorityOf } from '../basics/majority.js';
 import { listed } from '../basics/text.js';
 import { MAX_VOTERS, votersFor } from '../wire/voter-list.js';
-import { isReplica, isUp, type ListRules, type NodeFacts } from './assessment.js';
+import { isReplica, isUp, type ListRules, type NodeFacts } from './node-facts.js';
 
 /** With fewer zones, one of them always has at least half of the voters. */
 const MIN_ZONES = 3;

@@ -1,7 +1,8 @@
 import type { Overview, OverviewNode } from '../api/status/overview-json.js';
 import type { Notice } from '../basics/notice.js';
 import { naming } from '../basics/text.js';
-import type { Assessment, ProblemKind } from '../operations/assessment.js';
+import type { ProblemKind } from '../operations/advice.js';
+import type { Assessment } from '../operations/assessment.js';
 import { type DisplayedCluster, NEARLY_FULL, nodesWith } from './cluster.js';
 import { count, duration, names } from './format.js';
 

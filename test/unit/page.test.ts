@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { WARNINGS, warningNotices } from '../../src/api/status/notices.js';
 import type { Overview, OverviewNode } from '../../src/api/status/overview-json.js';
-import { assess, type NodeFacts } from '../../src/operations/assessment.js';
+import { assess } from '../../src/operations/assessment.js';
+import type { NodeFacts } from '../../src/operations/node-facts.js';
 import { clusterOf, conditionOf } from '../../src/page/cluster.js';
 import { chartOf, idleText, Rates } from '../../src/page/figures.js';
 import { findingsOf } from '../../src/page/findings.js';

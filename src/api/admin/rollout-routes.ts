@@ -2,8 +2,9 @@
 
 import { parseHostPort } from '../../basics/address.js';
 import { jsonReply, type Reply, textReply } from '../../network/http/replies.js';
-import { stopWarning, withHealing } from '../../operations/assessment.js';
+import { stopWarning } from '../../operations/assessment.js';
 import { type MergeAnswer, mergeWith } from '../../operations/merge.js';
+import { withHealing } from '../../operations/node-facts.js';
 import { type NextAnswer, nextNode } from '../../operations/rollout.js';
 import { quoted } from '../../runtime/text.js';
 import type { RouteRequest } from '../calls/route-request.js';

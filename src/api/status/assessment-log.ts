@@ -1,6 +1,7 @@
 import type { Notice } from '../../basics/notice.js';
 import { type UnreadyReason, whyNotReady } from '../../gossip/state/node-state.js';
-import { type Assessment, isMissing, relevantNodes } from '../../operations/assessment.js';
+import { type Assessment, relevantNodes } from '../../operations/assessment.js';
+import { isMissing } from '../../operations/node-facts.js';
 import type { Ports } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import type { Core } from '../parts/core.js';

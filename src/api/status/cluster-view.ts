@@ -2,15 +2,8 @@ import type { Notice } from '../../basics/notice.js';
 import type { Scope } from '../../config/scope.js';
 import type { Member } from '../../gossip/peers/member.js';
 import { isAbsentTransient } from '../../gossip/peers/upstream-transients.js';
-import {
-  type Assessment,
-  assess,
-  type NodeFacts,
-  quorumFactsOf,
-  withHealing,
-  withoutBystanders,
-  withVoters,
-} from '../../operations/assessment.js';
+import { type Assessment, assess, withoutBystanders } from '../../operations/assessment.js';
+import { type NodeFacts, quorumFactsOf, withHealing, withVoters } from '../../operations/node-facts.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import type { Candidate } from '../../tree/frame.js';
 import { tooOldText } from '../../wire/protocol.js';

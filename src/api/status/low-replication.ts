@@ -1,5 +1,6 @@
 import { listed } from '../../basics/text.js';
-import { byEnclave, type NodesWarning } from '../../operations/assessment.js';
+import type { NodesWarning } from '../../operations/assessment.js';
+import { byEnclave } from '../../operations/node-facts.js';
 import type { ReportingNode } from './own-report.js';
 
 const COSTS = [

@@ -1,6 +1,7 @@
 import { listed } from '../../basics/text.js';
 import { isLoopback } from '../../config/checks.js';
-import { type NodeFacts, withoutBystanders } from '../../operations/assessment.js';
+import { withoutBystanders } from '../../operations/assessment.js';
+import type { NodeFacts } from '../../operations/node-facts.js';
 
 /** Voters that would forget their locks in a restart. */
 export interface NoDataDir {

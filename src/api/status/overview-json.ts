@@ -1,6 +1,7 @@
 // The response of `GET /v1/overview`. The status page imports only its types, so the page doesn't bundle zod.
 import { z } from 'zod';
-import { ASSESSMENT_STATES, type Assessment, PROBLEM_KINDS } from '../../operations/assessment.js';
+import { PROBLEM_KINDS } from '../../operations/advice.js';
+import { ASSESSMENT_STATES, type Assessment } from '../../operations/assessment.js';
 import {
   blocked,
   type Infer,

@@ -1,5 +1,5 @@
-import type { NodeFacts } from '../../operations/assessment.js';
 import type { NodeAnswer } from '../../operations/node-answer.js';
+import type { NodeFacts } from '../../operations/node-facts.js';
 import { VERSION } from '../../runtime/version.js';
 import type { DataPlane } from '../parts/core.js';
 import { fieldOf, type Values, valuesOf } from './field.js';

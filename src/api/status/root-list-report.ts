@@ -1,5 +1,5 @@
 import { formatHostPort, parseHostPort } from '../../basics/address.js';
-import type { RootListReport } from '../../operations/assessment.js';
+import type { RootListReport } from '../../operations/node-facts.js';
 import { passesRootLists } from '../../wire/protocol.js';
 import type { DataPlane } from '../parts/core.js';
 

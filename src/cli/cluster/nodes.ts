@@ -1,7 +1,7 @@
 import type { ClusterNode } from '../../api/client/answers.js';
 import { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
-import { isMissing } from '../../operations/assessment.js';
+import { isMissing } from '../../operations/node-facts.js';
 import { counted, quoted } from '../../runtime/text.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';

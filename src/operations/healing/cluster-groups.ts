@@ -2,7 +2,7 @@ import { majorityOf } from '../../basics/majority.js';
 import { isLive, type Member, type MemberState } from '../../gossip/peers/member.js';
 import type { Operation } from '../../wire/message.js';
 import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
-import type { Healing } from '../assessment.js';
+import type { Healing } from '../node-facts.js';
 import { operationIdOf } from '../operation-runner.js';
 import type { Parts } from '../parts.js';
 import {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { commandLine } from '../../../src/basics/notice.js';
-import { assess, type NodeFacts } from '../../../src/operations/assessment.js';
+import { assess } from '../../../src/operations/assessment.js';
+import type { NodeFacts } from '../../../src/operations/node-facts.js';
 
 test.each([
   [undefined, 'repram-node du'],

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { MemberState } from '../../../src/gossip/peers/member.js';
-import { assess, type NodeFacts, stopWarning, withVoters } from '../../../src/operations/assessment.js';
+import { assess, stopWarning } from '../../../src/operations/assessment.js';
+import { type NodeFacts, withVoters } from '../../../src/operations/node-facts.js';
 
 type Other = MemberState | Partial<NodeFacts>;
 

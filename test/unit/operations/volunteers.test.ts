@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { tokenGaps } from '../../../src/api/status/token-gaps.js';
-import { assess, enclavesOf, stopWarning } from '../../../src/operations/assessment.js';
+import { assess, stopWarning } from '../../../src/operations/assessment.js';
+import { enclavesOf } from '../../../src/operations/node-facts.js';
 import type { NodeReport } from '../../../src/operations/operations.js';
 import { nextNode } from '../../../src/operations/rollout.js';
 import { zoneReport } from '../../../src/operations/zones.js';

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { assess, type ListRules, type NodeFacts } from '../../../src/operations/assessment.js';
+import { assess } from '../../../src/operations/assessment.js';
+import type { ListRules, NodeFacts } from '../../../src/operations/node-facts.js';
 import { zoneReport } from '../../../src/operations/zones.js';
 
 /** One letter per node names its zone, with `x` for none. Capitals vote, and `!` follows a dead node. */

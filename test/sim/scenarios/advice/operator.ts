@@ -2,7 +2,7 @@ import { viewOf } from '../../../../src/api/status/cluster-view.js';
 import { noticesOf } from '../../../../src/api/status/notices.js';
 import { reportOf } from '../../../../src/api/status/own-report.js';
 import { votersOf } from '../../../../src/api/status/status-fields.js';
-import { isMissing } from '../../../../src/operations/assessment.js';
+import { isMissing } from '../../../../src/operations/node-facts.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 import { answerTo } from './calls.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { type DiskFacts, noDataDirOf } from '../../../../src/api/status/no-data-dir.js';
-import type { NodeFacts } from '../../../../src/operations/assessment.js';
+import type { NodeFacts } from '../../../../src/operations/node-facts.js';
 
 type Facts = NodeFacts & DiskFacts;
 
