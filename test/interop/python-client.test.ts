@@ -69,6 +69,7 @@ test.concurrent.for(
     'test_task_lists.Attempts',
     'test_values.ManyValues',
     'test_many.Many',
+    'test_many.TimeoutsOfLeases',
     'test_values.Enums',
     'test_errors.Codes',
     'test_upstream.Sopholeth',

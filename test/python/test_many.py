@@ -1,6 +1,7 @@
 """Tests `put_many`, `delete_many` and the `timeout` of single calls, with both clients."""
 
 import asyncio
+import json
 import pickle
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -158,6 +159,44 @@ class Encrypted(Case):
             await self.error_of("secret_needed", client(URLS).get, name)
 
 
+class TimeoutsOfLeases(Case):
+    """The cluster is healthy."""
+
+    async def test_a_timeout_ends_a_longer_wait_with_an_error(self):
+        with connect(URLS) as own, own.claim("timeouts/held"):
+            queue = own.queue("timeouts.empty")
+            await self.error_of("timed_out", own.claim, "timeouts/held", timeout=2)
+            await self.error_of("timed_out", queue.take, wait="1h", timeout=2)
+            self.assertIsNone(own.claim("timeouts/held", wait=0.1, timeout=30))
+            self.assertIsNone(queue.take(wait=0.1, timeout=30))
+            async with connect_async(URLS) as other:
+                await self.error_of("timed_out", other.claim("timeouts/held", timeout=2).__aenter__)
+                await self.error_of("timed_out", other.queue(queue.name).take, wait=None, timeout=2)
+
+    def test_what_a_call_returns_has_no_timeout(self):
+        with connect(URLS) as own:
+            queue = own.queue("timeouts.tasks")
+            queue.add("task", timeout=30)
+            leases = [
+                queue.take(wait=None, timeout=30)._lease,
+                own.claim("timeouts/lock", timeout=30)._lease,
+                own.keep("timeouts/kept", 1, timeout=30)._keeper,
+            ]
+            self.assertEqual([lease._calls.open.timeout for lease in leases], [None, None, None])
+
+    def test_add_many_stops_at_its_timeout(self):
+        def add_slowly(verb, path):
+            if verb == "POST":
+                time.sleep(0.3)
+            return 200, {}, json.dumps({"results": [{"status": 201, "added": True, "ttl": 60}] * 100})
+
+        with patience(), served(stand_in(add_slowly)) as url, connect(url) as own:
+            with self.assertRaises(repram.TasksNotAdded) as raised:
+                own.queue("q").add_many(range(5000), timeout=4)
+        results = raised.exception.results
+        self.assertEqual((results[0].added, results[-1].added, results[-1].error.code), (True, False, "timed_out"))
+
+
 class Timeouts(Case):
     """Two of three nodes are frozen. The clients keep their timeout of 30 s."""
 
@@ -172,7 +211,12 @@ class Timeouts(Case):
             items = listing(**options)
             return items.__anext__() if hasattr(items, "__anext__") else next(items)
 
+        def try_claim(own, key, **options):
+            block = own.try_claim(key, **options)
+            return block.__aenter__() if hasattr(block, "__aenter__") else block.__enter__()
+
         def calls_of(own, key):
+            queue = own.queue(key.replace("/", "."))
             reads = (own.get, own.get_json, own.get_bytes, own.get_entry, own.get_info, own.exists)
             return [
                 *(partial(read, key) for read in reads),
@@ -187,9 +231,18 @@ class Timeouts(Case):
                 partial(own.delete, key),
                 partial(own.put_many, {key: 1, **values_under(key, 600)}),
                 partial(own.delete_many, [key, *values_under(key, 600)]),
+                partial(own.keep, f"{key}/kept", 1),
+                *(partial(try_claim, own, f"{key}/lock/{wait}", wait=wait) for wait in (0, None)),
+                *(partial(queue.take, wait=wait) for wait in (0, None)),
+                *(partial(call, "id") for call in (queue.add, queue.get, queue.cancel, queue.requeue, queue.restore)),
+                partial(queue.add_many, range(600)),
+                partial(first_of, queue.list_tasks),
+                queue.clear,
+                queue.stats,
+                queue.list_set_aside,
             ]
 
-        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(32))
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(64))
         clients = [make(urls) for make in (connect, connect_async) for urls in (URLS[0], URLS)]
         for own in clients:
             self.addCleanup(own._calls.close)

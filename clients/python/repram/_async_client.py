@@ -382,6 +382,7 @@ class AsyncRepram:
         *,
         exact_ttl: Optional[bool] = None,
         quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> AsyncPresence:
         """
         Writes a value and renews it until you call `stop`, like `Repram.keep`. If `value` is a function, it runs in the
@@ -392,7 +393,8 @@ class AsyncRepram:
         """
         keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
-            return await self._calls.in_order("write", key, lambda _: keeper.begin(AsyncPresence))
+            calls = self._calls.within(timeout)
+            return await calls.in_order("write", key, lambda _: keeper.begin(AsyncPresence, calls.open))
         except BaseException:
             keeper.abandon()
             raise
@@ -503,15 +505,22 @@ class AsyncRepram:
 
     @asynccontextmanager
     async def claim(
-        self, key: str, ttl: Optional[Duration] = None, *, value: object = None, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        ttl: Optional[Duration] = None,
+        *,
+        value: object = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> AsyncIterator[AsyncClaim]:
         """
-        Waits for the lock and holds it during an `async with` block. To limit the wait, use `try_claim`.
+        Waits for the lock and holds it during an `async with` block. To limit the wait, pass `timeout`, which
+        raises an error, or use `try_claim`.
 
             async with repram.claim("report") as held:
                 print("working on", held.key)  # working on report
         """
-        async with self.try_claim(key, ttl, wait=None, value=value, exact_ttl=exact_ttl) as held:
+        async with self.try_claim(key, ttl, wait=None, value=value, exact_ttl=exact_ttl, timeout=timeout) as held:
             assert held is not None
             yield held
 
@@ -524,6 +533,7 @@ class AsyncRepram:
         wait: Optional[Duration] = 0,
         value: object = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> AsyncIterator[Optional[AsyncClaim]]:
         """
         Like `claim`, but the block gets `None` if the lock is still taken after `wait`.
@@ -534,7 +544,8 @@ class AsyncRepram:
         """
         lease = lease_for(self._calls, key, value)
         try:
-            claim = await acquire(self._calls.using(exact_ttl=exact_ttl), lease, ttl, wait)
+            calls = self._calls.using(exact_ttl=exact_ttl).within(timeout, per_request=True)
+            claim = await acquire(calls, lease, ttl, wait)
             lease.pinned.clear()
         except BaseException:
             lease.abandon()

@@ -178,7 +178,9 @@ async def ask_together(queue: QueueCalls, verb: str, parameters: Mapping[str, ob
     each other would cost as much as a list saves.
     """
     body = call.body or b""
-    if not isinstance(call.limits.io, Asyncio) or len(body) > _MAX_SHARED_BYTES:
+    # A shared list has the client's timeout.
+    has_own_timeout = call.limits.timeout is not None
+    if not isinstance(call.limits.io, Asyncio) or len(body) > _MAX_SHARED_BYTES or has_own_timeout:
         return await queue.calls.nodes.ask(call)
     callers = queue.calls.shared(_Callers, verb, queue.name)
     callers.count += 1

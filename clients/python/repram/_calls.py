@@ -111,7 +111,7 @@ class Calls:
         return self.nodes.timeout_of(self.open)
 
     def within(self, timeout: Optional[Duration], per_request: bool = False) -> Calls:
-        """Returns calls with their own timeout, which starts now. A listing needs one `per_request`."""
+        """Returns calls with their own timeout, which starts now. Listings and waits need one `per_request`."""
         if timeout is None:
             return self
         seconds = seconds_of("timeout", timeout)

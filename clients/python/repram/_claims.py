@@ -9,6 +9,7 @@ import secrets
 import threading
 import time
 from dataclasses import replace
+from functools import partial
 from math import inf
 from typing import Awaitable, Optional, TypeVar, Union
 
@@ -16,7 +17,7 @@ from ._arguments import Duration, body_of, end_after, is_zero, lifetime, millise
 from ._calls import Calls, Role
 from ._clock import now
 from ._doubt import unknown_if
-from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused
+from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused, timed_out
 from ._io import TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
 from ._lines import Claimants
@@ -26,7 +27,7 @@ from ._renewal import Handle
 from ._request import Call
 from ._results import Decided, Entry
 from ._wait import key_probe, value_poll
-from ._waiting import LEAST_WAIT, WAIT, Next, Wait
+from ._waiting import LEAST_WAIT, WAIT, Next, Wait, until_timeout
 
 _T = TypeVar("_T")
 
@@ -181,6 +182,13 @@ async def acquire(
     calls: Calls, lease: ClaimLease, ttl: Optional[Duration], wait: Optional[Duration]
 ) -> Optional[Claim]:
     """After any exception, the caller must abandon the lease."""
+    error = partial(timed_out, "lock", lease.key, why="another client holds it")
+    return await until_timeout(calls.open, wait, partial(_acquire, calls, lease, ttl), error)
+
+
+async def _acquire(
+    calls: Calls, lease: ClaimLease, ttl: Optional[Duration], wait: Optional[Duration]
+) -> Optional[Claim]:
     end = end_after("wait", wait)
     seconds = lifetime(ttl) or _DEFAULT_TTL
     path_of(lease.key)
@@ -373,7 +381,7 @@ async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Uni
 
 async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     """If the task is cancelled, the thread still learns the outcome, even if the event loop has ended by then."""
-    blocking = calls.under(Limits())
+    blocking = calls.under(Limits(timeout=calls.open.timeout))
     taking = in_thread(lambda: run_blocking(_take(blocking, lease, ttl, in_line)))
 
     def give_up() -> None:

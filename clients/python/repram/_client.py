@@ -388,17 +388,19 @@ class Repram:
         *,
         exact_ttl: Optional[bool] = None,
         quorum: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Presence:
         """
         Writes a value and renews it in a thread until you call `stop`. If `value` is a function, it is called for each
-        write. `ttl` defaults to five minutes. Failed and unconfirmed renewals are logged and retried.
+        write. `ttl` defaults to five minutes. Failed and unconfirmed renewals are logged and retried. `timeout` limits
+        only the first write.
 
             with repram.keep("workers/a", "ready", ttl="30s"):
                 print(repram.get("workers/a"))  # ready
         """
         keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
-            return run_blocking(keeper.begin(Presence))
+            return run_blocking(keeper.begin(Presence, self._calls.within(timeout).open))
         except BaseException:
             keeper.abandon()
             raise
@@ -477,7 +479,7 @@ class Repram:
         self, prefix: str = "", *, existing: bool = False, values: bool = False, timeout: Optional[Duration] = None
     ) -> Generator[Change, None, None]:
         """
-        Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. With
+        Reports every write, expiry and delete under `prefix` at least once, starting when it has connected. With
         `existing`, reports the existing values first. Continues on another node if one fails, and stops after
         `timeout`. With `existing` and a `timeout` of 0, it reports the existing values and stops. With `values`, each
         write has an `entry`, and a write is skipped if its key is gone before the value can be read.
@@ -498,6 +500,7 @@ class Repram:
         wait: None = None,
         value: object = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Claim: ...
     @overload
     def claim(
@@ -508,6 +511,7 @@ class Repram:
         wait: Duration,
         value: object = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Claim]: ...
     def claim(
         self,
@@ -517,6 +521,7 @@ class Repram:
         wait: Optional[Duration] = None,
         value: object = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Claim]:
         """
         Acquires an exclusive lock on a key and renews it until it is released or lost. Returns `None` if another
@@ -524,11 +529,12 @@ class Repram:
         `try_claim`.
 
         `ttl` (15 s, at most a day) is how long the lock stays held if its holder dies. `locks` shows `value`.
+        `timeout` limits each request, and the wait. If it ends the wait, the call raises `Busy`.
 
             with repram.claim("report") as held:
                 print("working on", held.key)  # working on report
         """
-        return self._claim(key, ttl, wait, value, exact_ttl)
+        return self._claim(key, ttl, wait, value, exact_ttl, timeout)
 
     def locks(
         self,
@@ -550,11 +556,18 @@ class Repram:
         )
 
     def _claim(
-        self, key: str, ttl: Optional[Duration], wait: Optional[Duration], value: object, exact_ttl: Optional[bool]
+        self,
+        key: str,
+        ttl: Optional[Duration],
+        wait: Optional[Duration],
+        value: object,
+        exact_ttl: Optional[bool],
+        timeout: Optional[Duration],
     ) -> Optional[Claim]:
         lease = lease_for(self._calls, key, value)
         try:
-            return run_blocking(acquire(self._calls.using(exact_ttl=exact_ttl), lease, ttl, wait))
+            calls = self._calls.using(exact_ttl=exact_ttl).within(timeout, per_request=True)
+            return run_blocking(acquire(calls, lease, ttl, wait))
         except BaseException:
             lease.abandon()
             raise
@@ -568,6 +581,7 @@ class Repram:
         wait: Optional[Duration] = 0,
         value: object = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Iterator[Optional[Claim]]:
         """
         Like `claim`, for a `with` block that also runs if the lock stays taken. By default it doesn't wait.
@@ -576,7 +590,7 @@ class Repram:
                 if held:
                     print("working on", held.key)  # working on report
         """
-        claim = self._claim(key, ttl, wait, value, exact_ttl)
+        claim = self._claim(key, ttl, wait, value, exact_ttl, timeout)
         if claim is None:
             yield None
         else:
@@ -623,7 +637,7 @@ def connect(
       Over `http://`, a client with a token does so only with `True`. `False` keeps it to its URLs. Defaults to
       `REPRAM_DISCOVER`.
 
-    Each call can override `exact_ttl` and `quorum`. Reads, writes and listings can also override `timeout`.
+    Each call can override `exact_ttl` and `quorum`. Most calls can also override `timeout`.
 
         with connect("http://127.0.0.1:8080,http://127.0.0.1:8081") as repram:
             repram.put("greeting", "hello", ttl="10m")

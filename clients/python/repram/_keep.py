@@ -45,19 +45,18 @@ class Keeper(Renewal):
         self._period = 0.0
         self._loop = asyncio.get_running_loop() if isinstance(calls.open.io, Asyncio) else None
 
-    async def begin(self, kind: Callable[[Keeper], _P]) -> _P:
-        """Writes the value and starts renewing it. After any exception, the caller must call `abandon`."""
+    async def begin(self, kind: Callable[[Keeper], _P], limits: Limits) -> _P:
+        """Writes the value within `limits`, and starts renewing it. After any exception, call `abandon`."""
         with unconfirmed_if(lambda: self._may_be_stored, self._key):
-            await self._write_first()
+            await self._write_first(limits)
         presence = kind(self)
         self.start(presence, now() + self._period)
         self._calls.open.check()
         return presence
 
-    async def _write_first(self) -> None:
-        """Like a wait without a deadline, this outlasts an outage that starts with a stall."""
+    async def _write_first(self, limits: Limits) -> None:
+        """Unless the call has its own timeout, this outlasts an outage that starts with a stall, as a wait does."""
         nodes = self._calls.nodes
-        limits = self._calls.open
         began = now()
         has_stalled = False
         while True:
@@ -66,7 +65,7 @@ class Keeper(Renewal):
                 await until_contact(nodes, limits, partial(self._write, body, limits))
             except ClientError as error:
                 has_stalled = has_stalled or nodes.is_stall(error)
-                if not (has_stalled and may_pass_soon(error)):
+                if not (has_stalled and may_pass_soon(error)) or now() + PAUSE >= limits.timeout_end:
                     raise
                 if now() >= began + nodes.timeout:
                     self._report(error)

@@ -433,6 +433,10 @@ class Nodes:
         """Returns the call's own timeout, or else the client's."""
         return limits.timeout or self.timeout
 
+    def timeout_end(self, limits: Limits, start: float) -> float:
+        """Returns when a timeout that begins at `start` ends. A call's own timeout may have begun earlier."""
+        return min(start + self.timeout_of(limits), limits.timeout_end)
+
     def seconds_left(self, limits: Limits, spent: float = 0) -> float:
         """Returns the seconds that a request may take from now, including its retries."""
         if limits.timeout is None:

@@ -97,6 +97,14 @@ class QueueCalls:
         queue.calls = self.calls.using(exact_ttl=exact_ttl)
         return queue
 
+    def within(self, timeout: Optional[Duration], per_request: bool = False) -> QueueCalls:
+        """See `Calls.within`. Don't give the result to a task, which outlives the call."""
+        if timeout is None:
+            return self
+        queue = copy.copy(self)
+        queue.calls = self.calls.within(timeout, per_request)
+        return queue
+
     def key_of(self, id: str) -> str:
         """Returns the key that a task's encryption is bound to."""
         return f"\U0010ffffqueue/{self.name}/{text_of(id)}"
@@ -119,7 +127,7 @@ class QueueCalls:
         starts over if the call had no effect. `first` replaces `Nodes.ask` in the first round.
         """
         limits = call.limits
-        end = call.clock.now() + self.calls.nodes.timeout
+        end = call.clock.now() + self.calls.nodes.timeout_of(limits)
         call.doubt_text = doubt
         while True:
             try:

@@ -39,6 +39,7 @@ class Queue:
         result_ttl: Optional[Duration] = None,
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Added:
         """
         Adds a task of up to 60 KiB, encoded as for `put`. It can be taken after `delay`, until `ttl` (the delay
@@ -49,7 +50,7 @@ class Queue:
             print(added.id, added.added)  # cat True
         """
         task = NewTask(value, id, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
-        return run_blocking(Add(self._queue, task).send())
+        return run_blocking(Add(self._queue.within(timeout), task).send())
 
     def add_many(
         self,
@@ -61,6 +62,7 @@ class Queue:
         result_ttl: Optional[Duration] = None,
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> List[Added]:
         """
         Adds any number of tasks. Each is a value as for `add`, or a `NewTask` with its own id and options.
@@ -70,20 +72,38 @@ class Queue:
             print(len(added))  # 2
         """
         shared = NewTask(None, None, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
-        return run_blocking(add_many(self._queue, tasks, shared))
+        return run_blocking(add_many(self._queue.within(timeout), tasks, shared))
 
     @overload
-    def take(self, *, wait: None, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> Task: ...
+    def take(
+        self,
+        *,
+        wait: None,
+        lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
+    ) -> Task: ...
     @overload
     def take(
-        self, *, wait: Duration = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+        self,
+        *,
+        wait: Duration = 0,
+        lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Task]: ...
     def take(
-        self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+        self,
+        *,
+        wait: Optional[Duration] = 0,
+        lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[Task]:
         """
         Returns the next task, or `None` if none comes within `wait`. With `wait=None`, it waits without a limit.
-        `lease` (30 s) is how long the task stays taken if this program dies.
+        `lease` (30 s) is how long the task stays taken if this program dies. `timeout` limits each request, and the
+        wait. If it ends the wait, the call raises `Busy`.
 
             queue.add("cat.png")
             if task := queue.take(wait="10s"):
@@ -92,7 +112,7 @@ class Queue:
         """
         taking = TaskLease(self._queue.exactly(exact_ttl), lease)
         try:
-            return run_blocking(taking.take(Task, wait, self._queue.calls.open))
+            return run_blocking(taking.take(Task, wait, self._queue.calls.within(timeout, per_request=True).open))
         except BaseException:
             taking.abandon()
             raise
@@ -130,7 +150,7 @@ class Queue:
         """
         Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_threads()
 
-    def get(self, id: str) -> Optional[TaskStatus]:
+    def get(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
         """
         Returns a task's status, or `None` if there is no such task or its outcome isn't kept.
 
@@ -138,7 +158,7 @@ class Queue:
             if status := queue.get(added.id):
                 print(status.state)  # waiting
         """
-        return _status(self._queue, run_blocking(self._queue.get(id)))
+        return _status(self._queue, run_blocking(self._queue.within(timeout).get(id)))
 
     def wait(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
         """
@@ -153,25 +173,25 @@ class Queue:
         """
         return _status(self._queue, run_blocking(self._queue.wait(id, timeout)))
 
-    def cancel(self, id: str) -> bool:
+    def cancel(self, id: str, *, timeout: Optional[Duration] = None) -> bool:
         """
         Ends a task in any state, and frees its id. Returns `False` if the queue has no such task.
 
             added = queue.add("cat.png")
             print(queue.cancel(added.id))  # True
         """
-        return run_blocking(self._queue.cancel(id))
+        return run_blocking(self._queue.within(timeout).cancel(id))
 
-    def clear(self) -> int:
+    def clear(self, *, timeout: Optional[Duration] = None) -> int:
         """
         Cancels all tasks, and returns their number.
 
             queue.add_many(["cat.png", "dog.png"])
             print(queue.clear())  # 2
         """
-        return run_blocking(self._queue.clear())
+        return run_blocking(self._queue.within(timeout, per_request=True).clear())
 
-    def stats(self) -> QueueStats:
+    def stats(self, *, timeout: Optional[Duration] = None) -> QueueStats:
         """
         Returns the number of tasks in each state.
 
@@ -179,9 +199,9 @@ class Queue:
             stats = queue.stats()
             print(stats.waiting, stats.running)  # 1 0
         """
-        return run_blocking(self._queue.stats())
+        return run_blocking(self._queue.within(timeout).stats())
 
-    def list_set_aside(self) -> List[SetAsideTask]:
+    def list_set_aside(self, *, timeout: Optional[Duration] = None) -> List[SetAsideTask]:
         """
         Returns the tasks that have used all their attempts, oldest first.
 
@@ -191,9 +211,14 @@ class Queue:
             for failed in queue.list_set_aside():
                 print(failed.text(), failed.error)  # cat.png not an image
         """
-        return [SetAsideTask(self._queue, item) for item in run_blocking(self._queue.set_aside())]
+        return [
+            SetAsideTask(self._queue, item)
+            for item in run_blocking(self._queue.within(timeout, per_request=True).set_aside())
+        ]
 
-    def list_tasks(self, *, state: Optional[ListedState] = None) -> Iterator[ListedTask]:
+    def list_tasks(
+        self, *, state: Optional[ListedState] = None, timeout: Optional[Duration] = None
+    ) -> Iterator[ListedTask]:
         """
         Yields running, waiting, delayed and then set-aside tasks, each in the order in which they are due.
 
@@ -201,9 +226,12 @@ class Queue:
             for task in queue.list_tasks():
                 print(task.state, task.text())  # waiting cat.png
         """
-        return (ListedTask(self._queue, item) for item in iterate_blocking(self._queue.tasks(state)))
+        return (
+            ListedTask(self._queue, item)
+            for item in iterate_blocking(self._queue.within(timeout, per_request=True).tasks(state))
+        )
 
-    def requeue(self, id: str, *, attempt_id: Optional[str] = None) -> bool:
+    def requeue(self, id: str, *, attempt_id: Optional[str] = None, timeout: Optional[Duration] = None) -> bool:
         """
         Puts a running task back, and gives it the attempt back. Returns `False` if that attempt isn't running.
         `attempt_id` comes from `get` or `list_tasks`, and defaults to the attempt that is running now.
@@ -212,9 +240,16 @@ class Queue:
             task = queue.take(wait=None)
             print(queue.requeue(task.id))  # True
         """
-        return run_blocking(self._queue.requeue(id, attempt_id))
+        return run_blocking(self._queue.within(timeout).requeue(id, attempt_id))
 
-    def restore(self, id: str, *, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> bool:
+    def restore(
+        self,
+        id: str,
+        *,
+        ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
+    ) -> bool:
         """
         Puts a task back with fresh attempts and at least `ttl` (a day). Returns `False` if it wasn't set aside.
 
@@ -223,7 +258,7 @@ class Queue:
             task.set_aside("not an image")
             print(queue.restore(task.id))  # True
         """
-        return run_blocking(self._queue.exactly(exact_ttl).restore(id, ttl))
+        return run_blocking(self._queue.exactly(exact_ttl).within(timeout).restore(id, ttl))
 
 
 class AsyncQueue:
@@ -232,7 +267,6 @@ class AsyncQueue:
     def __init__(self, queue: QueueCalls):
         self.name = queue.name
         self._queue = queue
-        self._limited = queue.calls.limited
 
     async def add(
         self,
@@ -245,6 +279,7 @@ class AsyncQueue:
         result_ttl: Optional[Duration] = None,
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Added:
         """
         Adds a task of up to 60 KiB, encoded as for `put`. See `Queue.add`.
@@ -253,7 +288,8 @@ class AsyncQueue:
             print(added.id, added.added)  # cat True
         """
         task = NewTask(value, id, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
-        return await self._limited(Add(self._queue, task).send)
+        queue = self._queue.within(timeout)
+        return await queue.calls.limited(Add(queue, task).send)
 
     async def add_many(
         self,
@@ -265,6 +301,7 @@ class AsyncQueue:
         result_ttl: Optional[Duration] = None,
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> List[Added]:
         """
         Adds any number of tasks. See `Queue.add_many`.
@@ -273,18 +310,34 @@ class AsyncQueue:
             print(len(added))  # 2
         """
         shared = NewTask(None, None, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
-        return await self._limited(add_many, self._queue, tasks, shared)
+        queue = self._queue.within(timeout)
+        return await queue.calls.limited(add_many, queue, tasks, shared)
 
     @overload
     async def take(
-        self, *, wait: None, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+        self,
+        *,
+        wait: None,
+        lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> AsyncTask: ...
     @overload
     async def take(
-        self, *, wait: Duration = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+        self,
+        *,
+        wait: Duration = 0,
+        lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[AsyncTask]: ...
     async def take(
-        self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+        self,
+        *,
+        wait: Optional[Duration] = 0,
+        lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
     ) -> Optional[AsyncTask]:
         """
         Returns the next task, or `None` if none comes within `wait`. See `Queue.take`. If the call is cancelled, any
@@ -296,7 +349,7 @@ class AsyncQueue:
                     print(task.text())  # cat.png
         """
         taking = TaskLease(self._queue.exactly(exact_ttl), lease)
-        limits = self._queue.calls.open
+        limits = self._queue.calls.within(timeout, per_request=True).open
         return await taking.take(AsyncTask, wait, limits)
 
     async def work(
@@ -326,7 +379,7 @@ class AsyncQueue:
         """
         await Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_tasks()
 
-    async def get(self, id: str) -> Optional[TaskStatus]:
+    async def get(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
         """
         Returns a task's status, or `None` if there is no such task or its outcome isn't kept.
 
@@ -334,7 +387,8 @@ class AsyncQueue:
             if status := await queue.get(added.id):
                 print(status.state)  # waiting
         """
-        return _status(self._queue, await self._limited(self._queue.get, id))
+        queue = self._queue.within(timeout)
+        return _status(self._queue, await queue.calls.limited(queue.get, id))
 
     async def wait(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
         """
@@ -349,25 +403,27 @@ class AsyncQueue:
         """
         return _status(self._queue, await self._queue.wait(id, timeout))
 
-    async def cancel(self, id: str) -> bool:
+    async def cancel(self, id: str, *, timeout: Optional[Duration] = None) -> bool:
         """
         Ends a task in any state, and frees its id. See `Queue.cancel`.
 
             added = await queue.add("cat.png")
             print(await queue.cancel(added.id))  # True
         """
-        return await self._limited(self._queue.cancel, id)
+        queue = self._queue.within(timeout)
+        return await queue.calls.limited(queue.cancel, id)
 
-    async def clear(self) -> int:
+    async def clear(self, *, timeout: Optional[Duration] = None) -> int:
         """
         Cancels all tasks, and returns their number.
 
             await queue.add_many(["cat.png", "dog.png"])
             print(await queue.clear())  # 2
         """
-        return await self._limited(self._queue.clear)
+        queue = self._queue.within(timeout, per_request=True)
+        return await queue.calls.limited(queue.clear)
 
-    async def stats(self) -> QueueStats:
+    async def stats(self, *, timeout: Optional[Duration] = None) -> QueueStats:
         """
         Returns the number of tasks in each state.
 
@@ -375,9 +431,10 @@ class AsyncQueue:
             stats = await queue.stats()
             print(stats.waiting, stats.running)  # 1 0
         """
-        return await self._limited(self._queue.stats)
+        queue = self._queue.within(timeout)
+        return await queue.calls.limited(queue.stats)
 
-    async def list_set_aside(self) -> List[SetAsideTask]:
+    async def list_set_aside(self, *, timeout: Optional[Duration] = None) -> List[SetAsideTask]:
         """
         Returns the tasks that have used all their attempts, oldest first.
 
@@ -387,9 +444,12 @@ class AsyncQueue:
             for failed in await queue.list_set_aside():
                 print(failed.text(), failed.error)  # cat.png not an image
         """
-        return [SetAsideTask(self._queue, item) for item in await self._limited(self._queue.set_aside)]
+        queue = self._queue.within(timeout, per_request=True)
+        return [SetAsideTask(self._queue, item) for item in await queue.calls.limited(queue.set_aside)]
 
-    async def list_tasks(self, *, state: Optional[ListedState] = None) -> AsyncIterator[ListedTask]:
+    async def list_tasks(
+        self, *, state: Optional[ListedState] = None, timeout: Optional[Duration] = None
+    ) -> AsyncIterator[ListedTask]:
         """
         Yields running, waiting, delayed and then set-aside tasks, each in the order in which they are due.
 
@@ -397,10 +457,10 @@ class AsyncQueue:
             async for task in queue.list_tasks():
                 print(task.state, task.text())  # waiting cat.png
         """
-        async for item in self._queue.tasks(state):
+        async for item in self._queue.within(timeout, per_request=True).tasks(state):
             yield ListedTask(self._queue, item)
 
-    async def requeue(self, id: str, *, attempt_id: Optional[str] = None) -> bool:
+    async def requeue(self, id: str, *, attempt_id: Optional[str] = None, timeout: Optional[Duration] = None) -> bool:
         """
         Puts a running task back, and gives it the attempt back. See `Queue.requeue`.
 
@@ -408,9 +468,17 @@ class AsyncQueue:
             task = await queue.take(wait=None)
             print(await queue.requeue(task.id))  # True
         """
-        return await self._limited(self._queue.requeue, id, attempt_id)
+        queue = self._queue.within(timeout)
+        return await queue.calls.limited(queue.requeue, id, attempt_id)
 
-    async def restore(self, id: str, *, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> bool:
+    async def restore(
+        self,
+        id: str,
+        *,
+        ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        timeout: Optional[Duration] = None,
+    ) -> bool:
         """
         Puts a task back with fresh attempts and at least `ttl` (a day). See `Queue.restore`.
 
@@ -419,4 +487,5 @@ class AsyncQueue:
             await task.set_aside("not an image")
             print(await queue.restore(task.id))  # True
         """
-        return await self._limited(self._queue.exactly(exact_ttl).restore, id, ttl)
+        queue = self._queue.exactly(exact_ttl).within(timeout)
+        return await queue.calls.limited(queue.restore, id, ttl)

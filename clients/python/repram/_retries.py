@@ -370,7 +370,8 @@ class Retries:
             self._order = ()
             if self._kind == "queue" or call.is_claim:
                 start = max(now(), attempt.deadline.end if attempt.deadline else 0) - call.clock.stalled
-                self.end = max(self.end, start + (_MIN_SETTLING if call.is_claim else self._nodes.timeout))
+                settling = call.limits.timeout or (_MIN_SETTLING if call.is_claim else self._nodes.timeout)
+                self.end = max(self.end, start + settling)
         call.is_in_doubt = True
 
     async def _wait_out(self, url: str, attempt: Attempt) -> None:

@@ -25,6 +25,7 @@ from ._errors import (
     is_block,
     is_passing,
     may_pass_soon,
+    timed_out,
     with_code,
 )
 from ._failures import refusal
@@ -36,7 +37,7 @@ from ._outcomes import Failure, error_body
 from ._queue_calls import Ask, QueueCalls
 from ._request import Answer, Call
 from ._retry_policy import AGAIN
-from ._waiting import PAUSE, Next, Wait, until_contact
+from ._waiting import PAUSE, Next, Wait, until_contact, until_timeout
 
 _T = TypeVar("_T")
 
@@ -129,6 +130,12 @@ class TaskLease(Lease):
         self, make: Callable[[TaskLease, Any], _T], wait: Optional[Duration], limits: Limits
     ) -> Optional[_T]:
         """Returns the task from `make`, with its renewals started. After any exception, the take is released."""
+        error = partial(timed_out, "take from", self.queue.name, why="no task came")
+        return await until_timeout(limits, wait, lambda seconds: self._take(make, seconds, limits), error)
+
+    async def _take(
+        self, make: Callable[[TaskLease, Any], _T], wait: Optional[Duration], limits: Limits
+    ) -> Optional[_T]:
         end = end_after("wait", wait)
         try:
             item = await self._await_task(end, limits)
@@ -223,7 +230,7 @@ class TaskLease(Lease):
         lease = self._calls.ttl_text(self._asked)
         call = self._call("take", waiting.limits, lease=lease, worker=self._calls.name)
         path = call.path
-        settles_until = max(now(), waiting.end) + self._calls.nodes.timeout
+        settles_until = max(now(), waiting.end) + self._calls.nodes.timeout_of(waiting.limits)
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds)}"
 
         async def poll(seconds: float) -> Any:
@@ -237,7 +244,7 @@ class TaskLease(Lease):
                 if not (is_open and waiting.end <= now() < settles_until):
                     raise
                 await waiting.limits.pause(AGAIN)
-                call.spent = self._calls.nodes.timeout - (settles_until - now())
+                call.spent = self._calls.nodes.timeout_of(waiting.limits) - (settles_until - now())
                 return Next.NOW
             finally:
                 self._url = call.sent_to or self._url

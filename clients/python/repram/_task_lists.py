@@ -18,6 +18,7 @@ from ._errors import (
     is_denial,
     is_passing,
     is_unsuitable,
+    timed_out,
     with_code,
 )
 from ._queue_calls import QueueCalls
@@ -130,6 +131,9 @@ class _Batch:
         self._list = self._new_list()
         if self._outage is None and results and results[0].error and all(map(_is_outage, results)):
             self._outage = _not_sent(results[0].error)
+        calls = self._queue.calls
+        if self._outage is None and now() >= calls.open.timeout_end:
+            self._outage = timed_out("add to", self._queue.name, calls.timeout, "the tasks before it took that long")
 
     async def _send(self, adds: List[Add]) -> List[Result]:
         outcomes = await self._list.send(self._items)
@@ -154,7 +158,7 @@ class _Batch:
                 results.append(result := await _alone(add, outcome, is_new))
                 if not _is_outage(result):
                     moved_at = now()
-                elif now() - moved_at >= self._nodes.timeout:
+                elif now() >= self._nodes.timeout_end(self._queue.calls.open, moved_at):
                     given_up = result.error
             elif outcome is None:
                 results.append(_failed(add.parameters.get("id"), _not_sent(given_up)))

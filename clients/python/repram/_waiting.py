@@ -7,6 +7,7 @@ import random
 from math import inf
 from typing import Awaitable, Callable, Optional, TypeVar, Union
 
+from ._arguments import Duration, seconds_of
 from ._calls import Calls
 from ._clock import now
 from ._error_codes import ERROR_CODES
@@ -56,8 +57,8 @@ class Next(enum.Enum):
 
 
 async def until_contact(nodes: Nodes, limits: Limits, call: Callable[[float], Awaitable[_T]]) -> _T:
-    """Repeats a call for up to the client's timeout, while no node has ever responded. Repeats get the seconds left."""
-    end = now() + nodes.timeout
+    """Repeats a call until its timeout, while no node has ever responded. Repeats get the seconds left."""
+    end = nodes.timeout_end(limits, now())
     left = inf
     while True:
         try:
@@ -70,6 +71,21 @@ async def until_contact(nodes: Nodes, limits: Limits, call: Callable[[float], Aw
                 raise
         await limits.pause(PAUSE)
         left = end - now()
+
+
+async def until_timeout(
+    limits: Limits,
+    wait: Optional[Duration],
+    run: Callable[[Optional[Duration]], Awaitable[Optional[_T]]],
+    error: Callable[[float], ClientError],
+) -> Optional[_T]:
+    """Runs a call that waits. If its own timeout cuts the wait short, raises `error` instead of returning `None`."""
+    if limits.timeout is None or (wait is not None and seconds_of("wait", wait, 0) <= limits.timeout):
+        return await run(wait)
+    result = await run(limits.timeout)
+    if result is None:
+        raise error(limits.timeout)
+    return result
 
 
 class Wait:
@@ -188,7 +204,7 @@ class Wait:
         def check() -> None:
             if self.limits.has_given_up():
                 raise no_majority()
-            if now() >= max(self.end, arrived, line.moved) + self._calls.nodes.timeout:
+            if now() >= max(self.end, arrived, line.moved) + self._calls.nodes.timeout_of(self.limits):
                 raise NotReachable("no node responded in time")
 
         is_free = line.try_enter()
