@@ -993,7 +993,7 @@ export interface Repram {
   list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
 
   /**
-   * Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. Continues on
+   * Reports every write, expiry and delete under `prefix` at least once, starting when it has connected. Continues on
    * another node if one fails. `return()` ends it at once, even while it waits for a change.
    *
    * @example
