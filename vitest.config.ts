@@ -13,19 +13,38 @@ const NATIVE_IMPORTS = { viteModuleRunner: false, nodeLoader: false };
 /** `cli/text-width.ts` requires an ES module. The build converts it, but tests run the source. */
 const FLAGS = [...HEAP_FLAGS, ...(process.features.require_module ? [] : ['--experimental-require-module'])];
 
-/** Short tests end before the compiler's inlining pays off. Without it, they take about 10 % less CPU time. */
-const SHORT = { execArgv: [...FLAGS, '--no-turbo-inlining'] };
+/** These flags save CPU time in a long series of short tests. */
+const QUICK_FLAGS = [
+  // A test ends before the compiler's inlining pays off.
+  '--no-turbo-inlining',
+  // The workers keep every core busy, so the collector's own threads would only add overhead.
+  '--single-threaded-gc',
+  // A later file will need the same code and as much memory again.
+  '--no-flush-bytecode',
+  '--initial-old-space-size=512',
+];
+
+/**
+ * Each worker spends over ten seconds on loading and compiling the node's code, so all quick tests share their workers.
+ * One extra worker keeps the cores busy while a test waits for a socket.
+ */
+const QUICK = {
+  maxWorkers: availableParallelism() + 1,
+  isolate: false,
+  execArgv: [...FLAGS, ...QUICK_FLAGS],
+  sequence: { groupOrder: 0 },
+};
 
 /** CPU-bound tests use every core (by default Vitest leaves one idle) and share loaded modules between files. */
-const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence: { groupOrder: 0 } };
+const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence: { groupOrder: 1 } };
 /**
  * Tests that open sockets or start processes mostly wait, so several files run at once. They start after the CPU-bound
  * tests.
  */
-const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
+const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 2 } };
 
 /** Each of these files starts many processes. Three files keep two cores busy, and more would only slow the nodes. */
-const CROWDED = { ...TIMED, maxWorkers: 3, sequence: { groupOrder: 2 } };
+const CROWDED = { ...TIMED, maxWorkers: 3, sequence: { groupOrder: 3 } };
 
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
@@ -67,14 +86,12 @@ export default defineConfig({
     globalSetup: ['test/support/extra-packages.ts'],
     sequence: { setupFiles: 'list' },
     projects: [
-      project('computing', {
-        ...COMPUTING,
-        ...SHORT,
-        include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE],
+      project('quick', {
+        ...QUICK,
+        include: [...['unit', 'property', 'compat', 'contract'].map(filesIn), ...SIM_SAMPLE],
+        exclude: [SLOW_CONTRACT],
         testTimeout: HANGS_MS * Math.ceil(PROPERTY_EFFORT / 4),
       }),
-      // Three workers keep two cores busy. A fourth would only load and compile the node's code once more.
-      project('contract', { ...TIMED, ...SHORT, maxWorkers: 3, exclude: [SLOW_CONTRACT] }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...BLOCKING, exclude: SIM_SAMPLE }),
       project('cluster', { ...CROWDED, include: [...['cluster', 'interop'].map(filesIn), SLOW_CONTRACT] }),

@@ -8,7 +8,7 @@ import { runInPlace } from './lib/run-in-place.mjs';
  * The projects to run by default. We can't list exclusions instead, because Vitest runs a project if any one filter
  * matches.
  */
-const USUAL = ['computing', 'contract'];
+const USUAL = ['quick'];
 /** Projects that also run if an argument is a path, so that `npm test -- test/sim` finds its tests. */
 const LONG = ['sim', 'cluster'];
 
