@@ -136,10 +136,14 @@ export class ConditionalWriter {
     return this.#recallByVote(key, seen !== undefined && !isDecision(seen));
   }
 
-  /** Finishes this voter's open votes on the selected keys, so that their values reach the store. Never rejects. */
-  async finishVotes(isSelected: (key: string) => boolean): Promise<void> {
+  /**
+   * Finishes this voter's open votes on the selected keys, so that their values reach the store. Resolves with false if
+   * too few voters have answered. Never rejects.
+   */
+  async finishVotes(isSelected: (key: string) => boolean): Promise<boolean> {
     const keys = this.#parts.unshared.keys(isSelected);
-    await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
+    const verdicts = await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
+    return verdicts.every(({ kind }) => kind !== 'undecided');
   }
 
   /** @param isPlain true if the key's newest state is known to be a stored entry, which the replicas can supply too */

@@ -4,7 +4,7 @@ import { leasesBlockedText } from '../../consensus/memory/blocks.js';
 import type { Store } from '../../ports/store.js';
 import type { NewValue } from '../../wire/conditional-change.js';
 import type { JobOutcome } from '../calls.js';
-import { goneMsOf, isReceipt, type Standing } from '../tasks/receipts.js';
+import { goneMsOf, isReceipt, type Receipt } from '../tasks/receipts.js';
 import { endOf, reportedStateOf } from '../tasks/task.js';
 import { type Item, type Ledger, type Part, type Segment, SPARE_MS, type TaskItem } from './ledger.js';
 import { RECENT_LOSS_MS } from './loose-segments.js';
@@ -46,6 +46,8 @@ export interface Situation extends Refusals {
   readonly lossMs: number;
   /** The cluster time at which the voters' era started. Its own blocks cover the earlier ones. */
   readonly eraMs: number;
+  /** See `OlderNodes.mayReturnMs`. */
+  mayReturnMs(id: string): number;
 }
 
 /**
@@ -164,7 +166,7 @@ export class Draft implements Tentative {
 
   write({ id, changedMs, standing: given, data, message }: Row<Uint8Array>, purpose: SegmentPurpose = 'work'): void {
     const former = this.ledger.get(id);
-    const standing = this.#outlastingStrays(given, former);
+    const standing = isReceipt(given) ? this.#outlastingCopies(id, given, former) : given;
     const neededMs = isReceipt(standing) ? standing.endedMs + standing.resultSeconds * 1000 : endOf(standing);
     const row = {
       id,
@@ -184,12 +186,16 @@ export class Draft implements Tentative {
     this.ledger.apply(row, this.segment, this.nowMs);
   }
 
-  /** After a loss, a node may return with a stray that has the task. Its receipt must still be there. */
-  #outlastingStrays(standing: Standing, former: Item | undefined): Standing {
-    const { lossMs } = this.situation;
-    if (!(isReceipt(standing) && former?.task && former.task.order.ms < lossMs)) return standing;
-    const untilMs = this.nowMs + lossMs + RECENT_LOSS_MS - this.clusterMs;
-    return { ...standing, keptUntilMs: Math.max(standing.keptUntilMs, untilMs) };
+  /**
+   * A receipt must still be there when an outdated copy of its task turns up. After a loss, a node may return with a stray
+   * that has the task. During an upgrade, the task may still have its key.
+   */
+  #outlastingCopies(id: string, receipt: Receipt, former: Item | undefined): Receipt {
+    const { lossMs, mayReturnMs } = this.situation;
+    const mayHaveStray = former?.task !== undefined && former.task.order.ms < lossMs;
+    const strayMs = mayHaveStray ? lossMs + RECENT_LOSS_MS - this.clusterMs : 0;
+    const untilMs = this.nowMs + Math.max(strayMs, mayReturnMs(id));
+    return untilMs > Math.max(receipt.keptUntilMs, this.nowMs) ? { ...receipt, keptUntilMs: untilMs } : receipt;
   }
 
   /** Bytes stay in their segment, unless that would expire before `neededMs`. */

@@ -55,6 +55,8 @@ interface Attempt {
 export interface OlderNodes {
   /** Whether calls must wait for tasks in that release's format. */
   hasUnconverted(queue: string, head: Header | undefined): boolean;
+  /** Returns how much longer a key of that release could bring the task into the log again, or 0. */
+  mayReturnMs(queue: string, id: string, head: Header | undefined): number;
   /** Returns a promise if the head may not move yet. It resolves with whether it may then. */
   beforeAppend(log: QueueLog): Promise<boolean> | undefined;
 }
@@ -171,6 +173,7 @@ export class LogWriter {
       blockedMs: heldMs,
       lossMs: this.#logs.recentLossMs,
       eraMs: cluster.voterTable.list?.era.sinceMs ?? 0,
+      mayReturnMs: (id) => this.#older.mayReturnMs(log.queue, id, last),
       full: refusals.full,
       block: refusals.block,
     });

@@ -24,7 +24,7 @@ import { endOf, type Task } from '../tasks/task.js';
 import {
   isOlderKey,
   keyOfMessage,
-  keyOfTally,
+  keyOfTally, keyOfTask,
   type OlderTally,
   rowOf,
   splitOlderKey,
@@ -137,6 +137,14 @@ export class Conversion implements StoreObserver, OlderNodes {
 
   hasUnconverted(queue: string, head: Header | undefined): boolean {
     return !head?.convertedMs && (this.#needsSurvey || this.#keys.has(queue));
+  }
+
+  /** Only a task that was added at the last moment is converted again, and only until its key is deleted. */
+  mayReturnMs(queue: string, id: string, head: Header | undefined): number {
+    const { store, clock } = this.#parts;
+    const entry = this.#keys.has(queue) ? store.get(keyOfTask(queue, id)) : undefined;
+    const mayReturn = entry !== undefined && head !== undefined && head.convertedMs > 0 && mayBeNew(entry, head.convertedMs);
+    return mayReturn ? Math.ceil(entry.expiresAtMs - clock.nowMs()) : 0;
   }
 
   stored({ key }: Entry): void {

@@ -42,15 +42,13 @@ export class Survey {
 
   /**
    * Finishes this voter's open votes on task keys, so that their values reach its store. Resolves with false if it may
-   * still accept or learn such votes.
+   * still have, accept or learn such votes.
    */
   async finishVotes(): Promise<boolean> {
     const { state, conditional } = this.#parts.cluster;
     // A node that has no room for the values never gets its vote.
     const hasLearned = state.now.hasJoined || state.now.lacksRoom;
-    if (!(hasLearned && this.#isSwitched())) return false;
-    await conditional.finishVotes(isOlderKey);
-    return true;
+    return hasLearned && this.#isSwitched() && conditional.finishVotes(isOlderKey);
   }
 
   async #finishAllVotes(): Promise<boolean> {
@@ -75,7 +73,7 @@ export class Survey {
     return asked.kind === 'ok' && asked.answer.outcome?.['isFinished'] === true;
   }
 
-  /** Any one voter may be the only one to store a decision. So this waits for all, and needs a majority. */
+  /** A commit may not have reached every voter yet. So this waits for all that run, but a majority is enough. */
   async #copyFromVoters(): Promise<boolean> {
     const { clock, cluster } = this.#parts;
     const stop = new AbortController();

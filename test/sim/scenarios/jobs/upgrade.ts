@@ -17,7 +17,7 @@ const queue = 'jobs';
 const TTL_S = 3600;
 const LEASE_MS = 600_000;
 
-function storeOlderTask(nodes: readonly SimNode[], id: string, leaseId = ''): void {
+export function storeOlderTask(nodes: readonly SimNode[], id: string, leaseId = ''): void {
   const ms = nodes[0]?.core.clock.clusterMs() ?? 0;
   const fields = [ms, Number(id), leaseId ? 1 : 0, 5, 0, TTL_S * 1000, leaseId ? LEASE_MS : 0, id, leaseId];
   storeOlderKey(nodes, id, `task1 ${fields.join(' ')}\n${id.padEnd(2000)}`);
