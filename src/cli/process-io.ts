@@ -131,11 +131,11 @@ export function processIo(): CliIo {
       const { createClient } = await import('../client/create-client.js');
       const { NO_CONTACT } = await import('../client/connection/nodes.js');
       const { NO_MEMBER } = await import('../client/connection/members.js');
-      const { systemDns } = await import('../client/lookup.js');
+      const { lookUp } = await import('../client/lookup.js');
       const isShown = (text: string) => text.startsWith(NO_CONTACT) || text.startsWith(NO_MEMBER);
       // Commands and MCP tools report a changed TTL themselves, so the client's warning would only repeat it.
       const onWarning = (text: string) => isShown(text) && messages.write(`repram-node: ${text}\n`);
-      return createClient(nodes, { onWarning, ...options }, exchange, systemDns);
+      return createClient(nodes, { onWarning, ...options }, exchange, lookUp);
     },
     startNode: async (config) =>
       (await import('../node/node.js')).startNodeWith(config, { ownsProcess: true, usesHome: true }),

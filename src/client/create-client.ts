@@ -3,7 +3,7 @@ import { DISCOVER_VARIABLE, SECRET_VARIABLE } from '../contract/http-api.js';
 import { bearerToken, checkOptions, discoverIn, flag, milliseconds } from './arguments.js';
 import { Cipher } from './cipher.js';
 import { Client } from './client.js';
-import type { Dns } from './connection/direct-urls.js';
+import type { Lookup } from './connection/direct-urls.js';
 import type { Exchange } from './connection/exchange.js';
 import type { Discovery } from './connection/members.js';
 import { Nodes } from './connection/nodes.js';
@@ -32,13 +32,13 @@ const OPTIONS = [
 
 /**
  * @param exchange replaces `fetch` for everything but streams. The commands use it
- * @param dns without it, the client learns no members
+ * @param lookup without it, the client learns no members
  */
 export function createClient(
   nodes: string | readonly string[] = ofEnvironment('REPRAM_URL') ?? DEFAULT_URL,
   options: ConnectOptions = {},
   exchange?: Exchange,
-  dns?: Dns,
+  lookup?: Lookup,
 ): Client {
   checkOptions('connect', options, OPTIONS);
   const { timeout = DEFAULT_TIMEOUT, token = ofEnvironment('REPRAM_CLIENT_TOKEN'), onWarning = warn } = options;
@@ -49,7 +49,7 @@ export function createClient(
   const secrets = 'secret' in options ? secretsIn(options.secret) : secretsOfEnvironment(onWarning);
   const cipher = secrets.length === 0 ? undefined : new Cipher(secrets);
   const timeoutMs = milliseconds('timeout', timeout);
-  const discovery = discoveryOf(options, dns, Boolean(shown));
+  const discovery = discoveryOf(options, lookup, Boolean(shown));
   tolerateRefusedTypeOfService();
   return new Client(
     new Nodes(urls, {
@@ -67,12 +67,12 @@ export function createClient(
   );
 }
 
-function discoveryOf(options: ConnectOptions, dns: Dns | undefined, hasToken: boolean): Discovery | undefined {
+function discoveryOf(options: ConnectOptions, lookup: Lookup | undefined, hasToken: boolean): Discovery | undefined {
   const given = flag('discover', options.discover);
   // jsdom and bundles for Workers load the entry point for Node.js too.
-  if (dns === undefined || hasCors() || !canShareWork()) return undefined;
+  if (lookup === undefined || hasCors() || !canShareWork()) return undefined;
   const discover = given ?? discoverIn(ofEnvironment(DISCOVER_VARIABLE));
-  return discover === false ? undefined : { dns, trustsHttp: discover ?? !hasToken };
+  return discover === false ? undefined : { lookup, trustsHttp: discover ?? !hasToken };
 }
 
 function warn(message: string): void {

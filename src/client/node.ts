@@ -2,7 +2,7 @@
 // the one in later versions needs almost twice the CPU time for a write.
 
 import { createClient } from './create-client.js';
-import { systemDns } from './lookup.js';
+import { lookUp } from './lookup.js';
 import { type MaskedSocket, Masking } from './masking.js';
 import { checkServerIdentity, hasIpv6Bug } from './server-identity.js';
 import type { ConnectOptions, Repram, WebSocketClass, WebSocketLike } from './types.js';
@@ -88,7 +88,7 @@ export function connect(nodes?: string | readonly string[], options: ConnectOpti
   // Deno, Bun, jsdom and bundles for Workers load this entry point too. Node.js 20 has no `navigator`.
   const isNode = platform.navigator?.userAgent?.startsWith('Node.js') ?? true;
   const isLeftToUs = typeof options === 'object' && options !== null && options.fetch === undefined;
-  if (!isNode || !isLeftToUs || typeof fetch !== 'function') return createClient(nodes, options, undefined, systemDns);
+  if (!isNode || !isLeftToUs || typeof fetch !== 'function') return createClient(nodes, options, undefined, lookUp);
   const { WebSocket = NodeSocket as unknown as WebSocketClass } = options;
-  return createClient(nodes, { ...options, WebSocket, fetch: nodeFetch }, undefined, systemDns);
+  return createClient(nodes, { ...options, WebSocket, fetch: nodeFetch }, undefined, lookUp);
 }

@@ -1,43 +1,25 @@
-import { isIp, withoutBrackets } from '../../basics/address.js';
+import { withoutBrackets } from '../../basics/address.js';
 import { resolvable } from '../../basics/promises.js';
-import { later, within } from '../time.js';
+import { later } from '../time.js';
 
-export interface Dns {
-  /** Returns the IP addresses of a host. Nothing can cancel this, and even `process.exit` waits for it. */
-  lookUp(host: string): Promise<readonly string[]>;
-  /** Resolves when the DNS server has answered a query for the host, whatever it says. Rejects if `signal` aborts. */
-  ping(host: string, signal: AbortSignal): Promise<void>;
-}
+/** Returns the IP addresses of a host. */
+export type Lookup = (host: string) => Promise<readonly string[]>;
 
-/** Lookups start after this delay, so that a short program never asks. */
+/** A running lookup keeps the program alive, so it starts after this delay. A program that exits sooner never asks. */
 const DELAY_MS = 200;
-
-/** A name counts as slow if the DNS server hasn't answered within this time. */
-const PING_MS = 500;
 
 const MAX_RESULTS = 1024;
 
-/**
- * Finds out whether a URL leads straight to a node's address, and not to a proxy, a tunnel or a forwarded port.
- *
- * A slow lookup would delay the program's exit by many seconds. So if a member's name is slow, we look it up only when
- * a call needs the members.
- */
+/** Finds out whether a URL leads straight to a node's address, and not to a proxy, a tunnel or a forwarded port. */
 export class DirectUrls {
-  readonly #dns: Dns;
-  readonly #closed = new AbortController();
+  readonly #lookup: Lookup;
   /** By URL and address. Bounded by `MAX_RESULTS`. */
   readonly #results = new Map<string, boolean>();
-  /** The comparisons that wait for DNS. Bounded by `MAX_RESULTS`. */
+  /** The comparisons that wait for DNS. Each ends with its lookups. */
   readonly #running = new Map<string, { start(): void; readonly result: Promise<boolean | undefined> }>();
 
-  constructor(dns: Dns) {
-    this.#dns = dns;
-  }
-
-  /** From now on, only `settle` starts lookups. */
-  close(): void {
-    this.#closed.abort();
+  constructor(lookup: Lookup) {
+    this.#lookup = lookup;
   }
 
   /** Returns a promise only if it has to ask DNS. That resolves with `undefined` if a lookup fails. */
@@ -58,10 +40,9 @@ export class DirectUrls {
   }
 
   #compareLater(key: string, from: URL, to: URL): Promise<boolean | undefined> {
-    if (this.#running.size >= MAX_RESULTS) return Promise.resolve(undefined);
     const due = resolvable<undefined>();
     const start = (): void => due.resolve(undefined);
-    const cancel = later(DELAY_MS, () => void this.#ping(to).then(start, () => undefined));
+    const cancel = later(DELAY_MS, start);
     const compare = async (): Promise<boolean> => {
       cancel();
       const [ours, theirs] = await Promise.all([this.#ipsOf(from), this.#ipsOf(to)]);
@@ -78,15 +59,7 @@ export class DirectUrls {
     return result;
   }
 
-  /** Rejects if the name is slow, or if the client is closed. */
-  #ping({ hostname }: URL): Promise<void> {
-    const host = withoutBrackets(hostname);
-    return within(PING_MS, this.#closed.signal, async (signal) => {
-      if (!isIp(host) && host !== 'localhost') await this.#dns.ping(host, signal);
-    });
-  }
-
   #ipsOf({ hostname }: URL): Promise<readonly string[]> {
-    return this.#dns.lookUp(withoutBrackets(hostname));
+    return this.#lookup(withoutBrackets(hostname));
   }
 }

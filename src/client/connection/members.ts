@@ -1,7 +1,7 @@
 import { DISCOVER_VARIABLE } from '../../contract/http-api.js';
 import { hasCode } from '../errors.js';
 import { later } from '../time.js';
-import { DirectUrls, type Dns } from './direct-urls.js';
+import { DirectUrls, type Lookup } from './direct-urls.js';
 import type { Link } from './link.js';
 import { type MemberList, parseMemberList } from './member-list.js';
 
@@ -16,7 +16,7 @@ const HINT =
   `or ${DISCOVER_VARIABLE} is true`;
 
 export interface Discovery {
-  readonly dns: Dns;
+  readonly lookup: Lookup;
   /** False if the client has a token, and the program hasn't allowed sending it to learned addresses without TLS. */
   readonly trustsHttp: boolean;
 }
@@ -46,9 +46,9 @@ export class Members {
   /** Reset when a given URL's node lists itself again, as after a restart. */
   #hasWarned = false;
 
-  constructor({ dns, trustsHttp }: Discovery, client: Client) {
+  constructor({ lookup, trustsHttp }: Discovery, client: Client) {
     this.#client = client;
-    this.#direct = new DirectUrls(dns);
+    this.#direct = new DirectUrls(lookup);
     this.#trustsHttp = trustsHttp;
   }
 
@@ -64,10 +64,6 @@ export class Members {
   /** Waits until the lists that have arrived are taken or ignored. */
   settle(): Promise<void> {
     return this.#direct.settle();
-  }
-
-  close(): void {
-    this.#direct.close();
   }
 
   /** The URLs of the members other than the link's node. */

@@ -97,7 +97,6 @@ export class Nodes {
   close(): void {
     this.#isClosed = true;
     this.cluster.close();
-    this.members?.close();
     for (const link of this.#links.values()) link.close();
   }
 

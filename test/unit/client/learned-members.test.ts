@@ -1,8 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { Dns } from '../../../src/client/connection/direct-urls.js';
 import { parseMemberList } from '../../../src/client/connection/member-list.js';
 import { createClient } from '../../../src/client/create-client.js';
-import { pause } from '../../../src/client/time.js';
 import type { ConnectOptions } from '../../../src/client/types.js';
 
 const IPS: Record<string, string> = { a: '10.0.0.1', alias: '10.0.0.1', proxy: '10.0.0.9' };
@@ -29,15 +27,13 @@ function cluster(url: string, options: ConnectOptions = {}) {
     return new Response(hostname, { status: init?.method === 'PUT' ? 201 : 200, headers });
   };
   const lookup = vi.fn(async (host: string) => [IPS[host] ?? host]);
-  const ping = vi.fn<Dns['ping']>(async () => undefined);
-  const dns = { lookUp: lookup, ping };
-  const client = createClient(url, { fetch: send, onWarning: () => undefined, ...options }, undefined, dns);
+  const client = createClient(url, { fetch: send, onWarning: () => undefined, ...options }, undefined, lookup);
   const readAfterLoss = async () => {
     await client.get('key');
     hosts[new URL(url).hostname] = undefined;
     return client.get('key');
   };
-  return { client, hosts, requests, lookup, ping, readAfterLoss };
+  return { client, hosts, requests, lookup, readAfterLoss };
 }
 
 test('a healthy call makes one request, and waits for no lookup', async () => {
@@ -46,43 +42,6 @@ test('a healthy call makes one request, and waits for no lookup', async () => {
   await client.get('key');
   expect(requests).toHaveLength(2);
   expect(lookup).not.toHaveBeenCalled();
-});
-
-describe('a lookup, which would delay the exit,', () => {
-  /** The client has heard of the member `a`, and must compare that name with its URL. */
-  async function afterFirstCall() {
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-    onTestFinished(() => void vi.useRealTimers());
-    const parts = cluster('http://alias:8080');
-    await parts.client.get('key');
-    return parts;
-  }
-
-  const neverAnswer: Dns['ping'] = (_, signal) => pause(60_000, signal);
-
-  test('starts by itself if the DNS server answers', async () => {
-    const { lookup } = await afterFirstCall();
-    await vi.advanceTimersByTimeAsync(1000);
-    expect(lookup).toHaveBeenCalledWith('a');
-  });
-
-  test('waits until a call needs the members if the DNS server is slow', async () => {
-    const { lookup, ping, readAfterLoss } = await afterFirstCall();
-    ping.mockImplementation(neverAnswer);
-    await vi.advanceTimersByTimeAsync(1000);
-    expect(ping.mock.calls).toEqual([['a', expect.objectContaining({ aborted: true })]]);
-    expect(lookup).not.toHaveBeenCalled();
-    expect(await readAfterLoss()).toBe('b');
-  });
-
-  test.for([0, 300])("doesn't start if the client closes after %i ms", async (ms) => {
-    const { client, lookup, ping } = await afterFirstCall();
-    ping.mockImplementation((_, signal) => pause(200, signal));
-    await vi.advanceTimersByTimeAsync(ms);
-    await client.close();
-    await vi.advanceTimersByTimeAsync(1000);
-    expect(lookup).not.toHaveBeenCalled();
-  });
 });
 
 test.for(['http://a:8080', 'http://alias:8080'])(
