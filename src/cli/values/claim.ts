@@ -1,6 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
 import { durationText } from '../../basics/duration.js';
-import { CLAIM_TTL_S } from '../../client/calls/claims.js';
 import { orNothing, unlessAborted } from '../../client/time.js';
 import type { Claim, Repram } from '../../client/types.js';
 import { quoted } from '../../runtime/text.js';
@@ -57,8 +56,6 @@ export async function runClaim(
     .finally(() => answered.abort())
     .catch(async (error: unknown) => {
       if (waiting.signal.aborted) return undefined;
-      // The failed call may have taken the lock. A long one would keep everybody out after the outage.
-      if (ttl !== undefined && ttl > CLAIM_TTL_S) await free(undefined);
       await closeAfterFailure(client, wait === undefined || wait === 0 ? undefined : startMs + wait);
       throw error;
     });
@@ -87,7 +84,7 @@ export async function runClaim(
 }
 
 /**
- * `close` makes one attempt to free a lock that the failed call may have taken. A short lock soon expires anyway.
+ * The failed call may have taken the lock, and `close` tries to free it. A lock that stays behind ends with its TTL.
  *
  * @param endMs when `--wait` ends, on the monotonic clock
  */

@@ -21,7 +21,7 @@ import { probeOf } from './wait.js';
  * The default TTL is a trade-off. It lets two renewals fail, each with enough time to try another node. It is also how
  * long waiters are blocked if the holder dies.
  */
-export const CLAIM_TTL_S = 15;
+const CLAIM_TTL_S = 15;
 
 /** Maximum time an aborted `claim()` call waits to release a claim it has just acquired, in milliseconds. */
 const LEAVING_MS = 1000;

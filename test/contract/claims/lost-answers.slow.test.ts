@@ -97,19 +97,6 @@ test('claim frees a lock that it got during a stall, after a signal', async () =
   expect(await direct.exists('stalled')).toBe(false);
 });
 
-test.each(['0', '1s'])('claim --wait %s frees a long lock whose outcome was unknown', async (wait) => {
-  const key = `unknown-${wait}`;
-  const relay = await startRelay();
-  relay.stallAfter = /"holder"/;
-  const world = commandsOver(relay);
-  const running = world.run('claim', key, '--ttl', '10m', '--wait', wait, '--timeout', '1s', 'true');
-  await direct.wait(key);
-  await untilItWaits(world);
-  relay.recover();
-  expect(await running).toMatchObject({ code: 5 });
-  expect(await direct.exists(key)).toBe(false);
-});
-
 test('claim does not wait for a silent node that has no request for the lock', async () => {
   const relay = await startRelay();
   relay.stallAfter = /health/;
