@@ -183,10 +183,9 @@ export class QuorumReader {
     const spread = await this.#writeBack.spread(finding, survey);
     if (spread.kind === 'unreached') return spread;
     if (outcome.kind !== 'found' || looked === undefined || isLock(outcome.entry.version)) return outcome;
-    const needed = spread.holders;
     const { version } = outcome.entry;
-    const neededOfLook = needed - Number(this.#hasJustStored({ key, version }, held));
-    return isSafeFromLocks(looked, version, neededOfLook) ? outcome : this.#checkForLock(outcome.entry, needed);
+    const needed = majorityOf(survey.list.voters.length) - Number(this.#hasJustStored({ key, version }, held));
+    return isSafeFromLocks(looked, version, needed) ? outcome : this.#checkForLock(outcome.entry, spread.copies);
   }
 
   /**

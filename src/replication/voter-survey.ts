@@ -14,7 +14,7 @@ export const AGAIN = { baseMs: 5, capMs: 200 } as const;
 
 export const LEARNING = 'too few voters are answering or have caught up';
 export const LACKING_VOTERS =
-  'the voters that answer are full and may lack this key; "repram-node status" names the missing nodes';
+  'the voters that answer are too full to be sure of this key; "repram-node status" names full and missing nodes';
 
 /** This node as a voter. `ListAdopter` implements it. */
 export interface OwnVote {
@@ -102,8 +102,8 @@ export class VoterSurvey {
   }
 
   /**
-   * Resolves as soon as the answers that count are enough, or can't become a majority. If all those voters have missed
-   * writes, it briefly waits for another. That one may have a value that an earlier read has returned.
+   * Resolves as soon as the answers that count are enough, or can't become a majority. If some of those voters have missed
+   * writes, it briefly waits for others. They may have a value that an earlier read has returned.
    */
   #attempt<Op extends SurveyOp>(
     list: VoterList,
@@ -119,19 +119,19 @@ export class VoterSurvey {
     const covers = isVoter ? [cover] : [];
     const answers: VoterAnswer<Op>[] = [];
     let open = members.length;
-    let mayAllLack = !isVoter || this.#peers.state.now.hasMissedWrites;
+    let complete = Number(isVoter && !this.#peers.state.now.hasMissedWrites);
     return new Promise((resolve) => {
       const end = (): void =>
         resolve([{ kind: 'surveyed', list, isVoter, ownCover: cover, answers, asked }, [...covers]]);
       const endSoon = (): void => void this.#clock.setTimer(AGAIN.capMs, end);
       const endIfEnough = (): void => {
         const isEnough = haveAllValues(covers, needed, list.voters.length);
-        if (open === 0 || (isEnough && !mayAllLack)) end();
+        if (open === 0 || (isEnough && complete >= needed)) end();
         else if (isEnough) endSoon();
       };
       const count = (answer: ReplicaAnswer<SurveyOp>): void => {
         covers.push(answer.cover ?? 'share');
-        mayAllLack &&= answer.mayLack === true;
+        if (!answer.mayLack) complete++;
       };
       const asked = members.map(async (member) => {
         const heard = await this.askOne(member, list, question, deadlineMs);

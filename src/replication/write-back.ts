@@ -33,8 +33,8 @@ export interface Finding extends KeyVersion {
 /** A majority of the voters has the finding, or is full. */
 interface Spread {
   readonly kind: 'spread';
-  /** The size of a majority, or less if the other voters are full. */
-  readonly holders: number;
+  /** How many voters have it. That is a majority, or fewer if the others are full. */
+  readonly copies: number;
 }
 
 /** What a voter has, after it has been given the finding if it needed that. */
@@ -71,8 +71,8 @@ export class WriteBack {
       const needed = majorityOf(survey.list.voters.length);
       const spreading = this.#giveToMost(finding, survey, deadlineMs);
       // A deletion is stored only after a majority has voted for it, and every read asks for those votes.
-      const holders = isDeletion(finding.version) ? needed : await spreading;
-      if (holders !== undefined) return { kind: 'spread', holders };
+      const copies = isDeletion(finding.version) ? needed : await spreading;
+      if (copies !== undefined) return { kind: 'spread', copies };
       await clock.sleep(ceilingMs(attempts, AGAIN));
       if (clock.monotonicMs() >= deadlineMs) return { kind: 'unreached', answered: 0, needed, why: NOT_HELD };
       survey = await this.#voters.ask<'read'>(() => questionFor(finding), deadlineMs);
@@ -89,7 +89,7 @@ export class WriteBack {
   }
 
   /**
-   * Resolves with `Spread.holders`, or with `undefined` if too few voters count.
+   * Resolves with `Spread.copies`, or with `undefined` if too few voters count.
    *
    * A full voter counts only after all other voters have had their chance. Otherwise one full and one dead voter would
    * stop all reads of the values that only the third has.

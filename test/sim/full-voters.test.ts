@@ -1,37 +1,71 @@
 import { expect, test } from 'vitest';
 import { SimDisk } from './world/node.js';
-import { Site } from './world/site.js';
+import { at, Site } from './world/site.js';
 
 const SMALL = { maxStorageBytes: 20_000 };
 
-/** Most voters have no room for a value of 50,000 bytes. */
-async function startUnequal(size: number) {
+/** The first voters have no room for a value of 50,000 bytes. */
+async function startUnequal(size: number, smallCount = Math.floor(size / 2) + 1) {
   const site = new Site();
-  const machines = Array.from({ length: size }, (_, at) => at + 1);
-  const optionsOf = (at) => ({ seeds: [1], disk: new SimDisk(), config: at > size / 2 ? {} : SMALL });
-  const nodes = await site.startAll('n', machines, (at) => optionsOf(at - 1));
+  const machines = Array.from({ length: size }, (_, index) => index + 1);
+  const optionsOf = (machine) => ({ seeds: [1], disk: new SimDisk(), config: machine <= smallCount ? SMALL : {} });
+  const nodes = await site.startAll('n', machines, optionsOf);
   await site.run(3);
   return { site, nodes, large: nodes.at(-1) };
 }
 
-test.each([3, 5])('a change that most of %i voters have no room for is refused, and its key goes on', async (size) => {
-  const { site, nodes, large } = await startUnequal(size);
-  const change = (node, bytes: Buffer) =>
-    site.result(node.core.cluster.calls.writeIf('k', bytes, 60, { isData: true, sparesLock: true }));
-  expect(await change(large, Buffer.from('old'))).toMatchObject({ kind: 'written' });
+test.each([3, 4, 5])(
+  'a change that most of %i voters have no room for is refused, and its key goes on',
+  async (size) => {
+    const { site, nodes, large } = await startUnequal(size);
+    const change = (node, bytes: Buffer) =>
+      site.result(node.core.cluster.calls.writeIf('k', bytes, 60, { isData: true, sparesLock: true }));
+    expect(await change(large, Buffer.from('old'))).toMatchObject({ kind: 'written' });
 
-  expect(await change(large, Buffer.alloc(50_000))).toEqual({ kind: 'full' });
+    expect(await change(large, Buffer.alloc(50_000))).toEqual({ kind: 'full' });
 
-  for (const node of nodes) {
-    const { entry } = await site.result(node.readOnQuorum('k'));
-    expect(Buffer.from(entry.bytes).toString()).toBe('old');
-  }
-  expect(await change(large, Buffer.from('new'))).toMatchObject({ kind: 'written' });
-});
+    for (const node of nodes) {
+      const { entry } = await site.result(node.readOnQuorum('k'));
+      expect(Buffer.from(entry.bytes).toString()).toBe('old');
+    }
+    expect(await change(large, Buffer.from('new'))).toMatchObject({ kind: 'written' });
+  },
+);
 
 test.each([3, 5])('a write that most of %i voters have no room for can be read', async (size) => {
   const { site, nodes, large } = await startUnequal(size);
   await site.result(large.put('k', Buffer.alloc(50_000), 60));
   for (const node of nodes.toReversed())
     expect(await site.result(node.readOnQuorum('k'))).toMatchObject({ kind: 'found' });
+});
+
+/** Drops all messages from one machine to another, until the returned function is called. */
+function dropMessages({ world: { network } }: Site, from: number, to: number): () => void {
+  const set = (conditions) => network.setLink(network.machineAt(at(from)), network.machineAt(at(to)), conditions);
+  set({ loss: 1 });
+  return () => set(undefined);
+}
+
+test('no read misses a value that an earlier read has returned with the help of a full voter', async () => {
+  const { site, nodes, large } = await startUnequal(3, 1);
+  dropMessages(site, 3, 2);
+  void large.put('k', Buffer.alloc(50_000), 60);
+  await site.run(0.01);
+  expect(await site.result(large.readOnQuorum('k'))).toMatchObject({ kind: 'found' });
+  expect(await site.result(nodes[0].readOnQuorum('k'))).toMatchObject({ kind: 'found' });
+});
+
+test.each([3, 5])('no read returns a put that a lock then refuses, while most of %i voters are full', async (size) => {
+  const { site, nodes, large } = await startUnequal(size);
+  const { clock } = site.world;
+  site.world.after(140, dropMessages(site, size, 1));
+  const value = { key: 'k', bytes: Buffer.alloc(50_000), ttlSeconds: 20 };
+  const put = new Promise((resolve) => large.core.cluster.calls.begin(value, resolve));
+  const read = clock.sleep(10).then(() => large.readOnQuorum('k'));
+  const condition = { ifNoneMatch: '*', isLock: true };
+  const lock = clock.sleep(150).then(() => nodes[0].core.cluster.calls.writeIf('k', Buffer.from('l'), 20, condition));
+
+  const [putOutcome, { entry }] = await site.result(Promise.all([put, read, lock]));
+  expect(putOutcome).toBe('locked');
+  expect(entry?.bytes.length).not.toBe(50_000);
 });

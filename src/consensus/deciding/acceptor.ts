@@ -131,12 +131,12 @@ export class Acceptor {
     const { pauseMs } = this;
     const reply: ReplicaReply<'vote'> =
       waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
-    const admitted = this.mayLack ? { ...reply, mayLack: true as const } : reply;
-    return pauseMs > 0 ? { ...admitted, pauseMs } : admitted;
+    const paused = pauseMs > 0 ? { ...reply, pauseMs } : reply;
+    return this.hasMissedWrites ? { ...paused, mayLack: true } : paused;
   };
 
   /** Whether this voter may have had no room for a write that an earlier read has returned. */
-  get mayLack(): boolean {
+  get hasMissedWrites(): boolean {
     return this.#peers.state.now.hasMissedWrites;
   }
 

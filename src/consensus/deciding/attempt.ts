@@ -80,7 +80,7 @@ export async function attempt(state: ProposalState): Promise<Outcome> {
   const { list } = polls;
   const askedMs = ports.clock.nowMs();
   const prepare = prepareStep(state, ballot);
-  const asking = polls.ask(prepare, { isData: lessons.passesBlocks, first: lessons.fullVoters });
+  const asking = polls.ask(prepare, { isData: lessons.passesBlocks, first: lessons.withoutValue });
   const answer = state.heard(await asking, list);
   if ((answer.kind === 'full' || answer.kind === 'unsaved') && !state.mayTakeEffect) return { kind: answer.kind };
   if (answer.kind === 'waiting' && !state.mayTakeEffect) return answer;

@@ -20,8 +20,8 @@ export class OwnLink implements VoterLink {
     return this.#adopter.cover;
   }
 
-  get mayLack(): boolean {
-    return this.#adopter.acceptor.mayLack;
+  get hasMissedWrites(): boolean {
+    return this.#adopter.acceptor.hasMissedWrites;
   }
 
   get pauseMs(): number {

@@ -25,7 +25,7 @@ const SAME_WAIT_MS = 1000;
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
  * - `refused`: a voter has promised a higher ballot, or wants a later attempt. `isBusy` is set if the poll failed only
  *   because voters have used up their budget for registers.
- * - `full`: `fullVoters` have no room for the value, and the others aren't a majority.
+ * - `full`: too many voters have no room for the value. `withoutValue` has those, and then the voters that haven't answered.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
  *   `isOneKey` is set if they vote on other keys. `isMinority` is set if the other voters could decide without them.
@@ -37,7 +37,7 @@ export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
   | { readonly kind: 'refused'; readonly promised: Ballot; readonly isBusy?: true }
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
-  | { readonly kind: 'full'; readonly fullVoters: readonly VoterLink[] }
+  | { readonly kind: 'full'; readonly withoutValue: readonly VoterLink[] }
   | { readonly kind: 'unsaved' | 'lacking' | 'silent' | 'none' };
 
 /** `void` means that the offer can never be decided. After any other failure, it still may be. */
@@ -79,8 +79,8 @@ class Poll implements Asking {
   readonly #told: Told[] = [];
   /** The cover of each voter in `#told`. */
   readonly #covers: (Cover | undefined)[] = [];
-  /** Whether every voter in `#told` may have missed a write. */
-  #mayAllLack = true;
+  /** How many voters in `#told` have missed no write. */
+  #complete = 0;
   #declined = 0;
   #promised: Ballot | undefined;
   readonly #fullVoters: VoterLink[] = [];
@@ -134,7 +134,12 @@ class Poll implements Asking {
 
   /** Number of voters that haven't answered, and probably would soon. */
   get #prompt(): number {
-    return [...this.#pending, ...this.#links.slice(this.#asked)].filter((link) => !link.isSilent).length;
+    return this.#unanswered.filter((link) => !link.isSilent).length;
+  }
+
+  /** The voters that weren't asked, and then those whose answer is pending. */
+  get #unanswered(): readonly VoterLink[] {
+    return [...this.#links.slice(this.#asked), ...this.#pending];
   }
 
   /** Whether a majority has answered, but the caller has a use for further answers. */
@@ -142,8 +147,8 @@ class Poll implements Asking {
     const { needed, wantsMore, prefersMore } = this.#rules;
     if (this.#votes < needed) return false;
     if (wantsMore?.(this.#told)) return true;
-    // Such replies may prove too little, so `prefersMore` must not see them yet.
-    const isDoubtfulLook = this.step.kind === 'look' && this.#mayAllLack;
+    // A full voter may lack a value that an earlier read has returned. `prefersMore` would take its reply as proof.
+    const isDoubtfulLook = this.step.kind === 'look' && this.#complete < needed;
     return (isDoubtfulLook || prefersMore?.(this.#told) === true) && this.#prompt > 0;
   }
 
@@ -218,8 +223,8 @@ class Poll implements Asking {
     if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
 
-  #addTold({ cover, mayLack }: VoterLink, told: Told): void {
-    this.#mayAllLack &&= mayLack;
+  #addTold({ cover, hasMissedWrites }: VoterLink, told: Told): void {
+    if (!hasMissedWrites) this.#complete++;
     this.#told.push(told);
     this.#covers.push(cover);
   }
@@ -239,7 +244,8 @@ class Poll implements Asking {
     if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined)
       return { kind: 'refused', promised: this.#promised, ...(this.#isBusy && { isBusy: true }) };
-    if (this.#waiting === 0 && this.#fullVoters.length > 0) return { kind: 'full', fullVoters: this.#fullVoters };
+    if (this.#waiting === 0 && this.#fullVoters.length > 0)
+      return { kind: 'full', withoutValue: [...this.#fullVoters, ...this.#unanswered] };
     if (this.#waiting === 0) return { kind: this.#mayMissValue ? 'lacking' : 'silent' };
     return {
       kind: 'waiting',
@@ -306,7 +312,7 @@ export class Polls {
     const wantsMore = (told: readonly Told[]): boolean => this.#wantsMore(step, told, needed);
     const rules = { needed, isData, wantsMore, prefersMore };
     const usual = this.#askingOrder(list);
-    const order = first ? usual.toSorted((a, b) => Number(first.includes(b)) - Number(first.includes(a))) : usual;
+    const order = first ? [...new Set([...first.filter((link) => usual.includes(link)), ...usual])] : usual;
     return new Promise((resolve) => this.#poll(step, order, rules, resolve));
   }
 
@@ -430,8 +436,10 @@ export class Polls {
     poll.waitedMs += LATE_MS;
     // If all voters are slow, more requests only add load. So a poll also waits for the batch ahead, and for its own.
     const patienceMs = Math.min(this.#peers.latency.patienceMs('self', 2), MAX_LATE_ROUND_TRIPS * this.roundTripMs);
-    if (poll.waitedMs >= patienceMs) poll.late();
-    else poll.deadline = this.#late.add(poll);
+    const isLate = poll.waitedMs >= patienceMs;
+    if (isLate) poll.late();
+    // A late look has just asked more voters, and must not wait long for one of those either.
+    if (!isLate || (poll.step.kind === 'look' && !poll.isOver)) poll.deadline = this.#late.add(poll);
   }
 
   /** Returns the voters with the nearest first, and the silent ones last. */

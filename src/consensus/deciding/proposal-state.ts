@@ -66,10 +66,10 @@ interface Lessons {
   /** Whether the answers of blocked voters count. */
   passesBlocks: boolean;
   /**
-   * The voters that had no room for a value. They are asked for promises first. If they are a majority, their answers
-   * don't show that value, so the next attempt needn't finish a vote that can never succeed.
+   * The voters that lack a value for which too few had room. They are asked for promises first. If they are a majority,
+   * their answers don't show that value, so the next attempt needn't finish a vote that can never succeed.
    */
-  fullVoters: readonly VoterLink[] | undefined;
+  withoutValue: readonly VoterLink[] | undefined;
   /** See `Proposal.lockSeconds`. */
   lockSeconds: number | undefined;
   /** The value that expired during an earlier attempt. */
@@ -107,7 +107,7 @@ export class ProposalState {
       above: undefined,
       needsValue: proposal.isSmall === true,
       passesBlocks: proposal.isData === true,
-      fullVoters: undefined,
+      withoutValue: undefined,
       lockSeconds: proposal.lockSeconds,
       expired: undefined,
       obstacle: undefined,
@@ -230,7 +230,7 @@ export class ProposalState {
    */
   heard(outcome: PollOutcome, list: VoterList | undefined): PollOutcome {
     if (outcome.kind === 'refused') this.lessons.above = outcome.promised;
-    if (outcome.kind === 'full') this.lessons.fullVoters = outcome.fullVoters;
+    if (outcome.kind === 'full') this.lessons.withoutValue = outcome.withoutValue;
     this.#isBusy = outcome.kind === 'refused' && outcome.isBusy === true;
     return outcome.kind === 'majority' && !this.isMajority(outcome, list) ? { kind: 'silent' } : outcome;
   }

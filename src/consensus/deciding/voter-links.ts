@@ -31,7 +31,10 @@ export interface VotersView {
   readonly countsLocks: boolean;
   /** See `Purges.lapses`. A poll from before the last lapse may rest on a deleted value, and must fail. */
   readonly lapses: number;
-  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit' | 'pauseMs' | 'mayLack'>;
+  readonly acceptor: Pick<
+    Acceptor,
+    'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit' | 'pauseMs' | 'hasMissedWrites'
+  >;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>, timeoutMs: number): Promise<ReplicaAnswer<'vote'> | undefined>;
   /** Called when a voter reports a different list. */
@@ -60,8 +63,8 @@ export interface VoterLink {
   readonly waitMs: number;
   /** The voter's cover, as of its last reply. */
   readonly cover: Cover | undefined;
-  /** See `Acceptor.mayLack`. As of the voter's last reply. */
-  readonly mayLack: boolean;
+  /** See `Acceptor.hasMissedWrites`. As of the voter's last reply. */
+  readonly hasMissedWrites: boolean;
   /** The pause that the voter has recently asked for. See `RegisterBudget.pauseMs`. */
   readonly pauseMs: number;
   /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
@@ -76,7 +79,7 @@ export interface VoterLink {
 export class RemoteLink implements VoterLink {
   waitMs = 0;
   cover: Cover | undefined;
-  mayLack = false;
+  hasMissedWrites = false;
   readonly #clock: ClusterClock;
   readonly #adopter: VotersView;
   readonly #list: VoterList;
@@ -202,7 +205,7 @@ export class RemoteLink implements VoterLink {
     const answer = await this.#adopter.ask(this.voter, { op: 'vote', era, number, steps }, timeoutMs);
     this.waitMs = answer?.waitMs ?? 0;
     this.cover = answer?.cover;
-    this.mayLack = answer?.mayLack === true;
+    this.hasMissedWrites = answer?.mayLack === true;
     if (answer === undefined) {
       this.markSilent();
       this.#adopter.doubted();

@@ -24,7 +24,8 @@ import { endOf, type Task } from '../tasks/task.js';
 import {
   isOlderKey,
   keyOfMessage,
-  keyOfTally, keyOfTask,
+  keyOfTally,
+  keyOfTask,
   type OlderTally,
   rowOf,
   splitOlderKey,
@@ -143,7 +144,8 @@ export class Conversion implements StoreObserver, OlderNodes {
   mayReturnMs(queue: string, id: string, head: Header | undefined): number {
     const { store, clock } = this.#parts;
     const entry = this.#keys.has(queue) ? store.get(keyOfTask(queue, id)) : undefined;
-    const mayReturn = entry !== undefined && head !== undefined && head.convertedMs > 0 && mayBeNew(entry, head.convertedMs);
+    const mayReturn =
+      entry !== undefined && head !== undefined && head.convertedMs > 0 && mayBeNew(entry, head.convertedMs);
     return mayReturn ? Math.ceil(entry.expiresAtMs - clock.nowMs()) : 0;
   }
 

@@ -185,7 +185,7 @@ const WRITES: readonly Mutation[] = [
     name: 'a-quorum-read-returns-a-value-that-no-majority-has',
     caughtBy: INVARIANTS.registers,
     scenario: 'overlapping-reads',
-    plant: method(WriteBack, 'spread', () => Promise.resolve({ kind: 'spread', holders: 0 })),
+    plant: method(WriteBack, 'spread', () => Promise.resolve({ kind: 'spread', copies: 0 })),
   },
   {
     name: 'a-quorum-read-joins-a-running-round',

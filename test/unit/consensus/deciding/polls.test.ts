@@ -199,7 +199,7 @@ test.each([
     { kind: 'refused', promised: ballot(1), isBusy: true },
   ],
   ['not busy if the voters wait for a TTL limit', refuses(1), refuses(1), { kind: 'refused', promised: ballot(1) }],
-  ['full rather than silent', says({ kind: 'full' }), unreachable, { kind: 'full', fullVoters: [expect.anything()] }],
+  ['full rather than silent', says({ kind: 'full' }), unreachable, { kind: 'full', withoutValue: [expect.anything()] }],
   ['unsaved if a majority cannot save', says({ kind: 'unsaved' }), says({ kind: 'unsaved' }), { kind: 'unsaved' }],
   ['silent if only a minority cannot save', says({ kind: 'unsaved' }), unreachable, { kind: 'silent' }],
   ['silent if a reply has too many results', () => ({ results: [TOLD, TOLD] }), unreachable, { kind: 'silent' }],
