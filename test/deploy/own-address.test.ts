@@ -101,7 +101,8 @@ describe.runIf(hasNamespaces)('without --address', () => {
     c.env['REPRAM_JOIN_TOKEN'] = await a.cli('join-token');
     c.startNode();
     await expectCluster();
-    await expect(a.cli('join-token', '--url', '10.0.0.1:8080')).rejects.toThrow('admin token');
+    await expect(a.cli('join-token', '--url', '10.0.0.1:8080')).resolves.toMatch(/^repram-join-1\./);
+    await expect(b.cli('join-token', '--url', '10.0.0.1:8080')).rejects.toThrow('admin token');
   });
 
   test('only the node on the root list becomes a root', async () => {
