@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { CLI, eventually, freePorts } from '../../scripts/lib/node-process.js';
-import { connect, type Queue, type Repram, RepramError } from '../../src/client/index.js';
+import { ClientError, connect, type Queue, type Repram } from '../../src/client/index.js';
 import { earlierRelease } from '../support/earlier-release.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
@@ -55,7 +55,7 @@ test.for([
         if (task && (await task.done())) finished.push(task.id);
       } catch (error) {
         // A call to a killed node may fail.
-        if (!(error instanceof RepramError)) throw error;
+        if (!(error instanceof ClientError)) throw error;
       }
     }
   });
