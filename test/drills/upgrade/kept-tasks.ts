@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { eventually } from '../../../scripts/lib/node-process.js';
+import { errorText } from '../../../src/basics/error.js';
 import type { Queue, Repram, Task, TaskStatus } from '../../../src/client/index.js';
 import { expect } from '../changes/operator.js';
 import { type Figure, figureOf } from '../figures.js';
@@ -59,6 +60,8 @@ export class KeptTasks {
   /** Records every difference from the first look. */
   async look(client: Repram, when: string): Promise<void> {
     const { facts, deadlines } = await this.#sight(client);
+    for (const { id, signal } of this.#running)
+      if (signal.aborted) this.#faults.push(`the worker has given up ${id} ${when}: ${errorText(signal.reason)}`);
     for (const [name, first] of this.#first.facts) this.#compare(`${name} ${when}`, facts.get(name), first);
     for (const [name, firstMs] of this.#first.deadlines) {
       const movedMs = Math.round((deadlines.get(name) ?? firstMs) - firstMs);
