@@ -138,12 +138,12 @@ export class ConditionalWriter {
 
   /**
    * Finishes this voter's open votes on the selected keys, so that their values reach the store. Resolves with false if
-   * too few voters have answered. Never rejects.
+   * one may still be open, for example because too few voters have answered or have room. Never rejects.
    */
   async finishVotes(isSelected: (key: string) => boolean): Promise<boolean> {
     const keys = this.#parts.unshared.keys(isSelected);
     const verdicts = await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
-    return verdicts.every(({ kind }) => kind !== 'undecided');
+    return verdicts.every(({ kind }) => kind === 'kept' || kind === 'lost' || kind === 'waiting');
   }
 
   /** @param isPlain true if the key's newest state is known to be a stored entry, which the replicas can supply too */

@@ -15,7 +15,12 @@ function writing() {
   const writer = new ConditionalWriter(
     { clock, store: { get: () => undefined } },
     { tagOf: ({ tag }) => tag },
-    { adopter: { list: { longestSeconds: 60 } }, changer: { search: async () => 'found', areThere: true }, decider },
+    {
+      adopter: { list: { longestSeconds: 60 } },
+      changer: { search: async () => 'found', areThere: true },
+      decider,
+      unshared: { keys: () => ['k'] },
+    },
   );
   const outcomes = [];
   const write = (condition) =>
@@ -49,4 +54,17 @@ test.each([
   await finish(TAKEN);
   await finish(verdict);
   expect(started.map(({ isLikelyKept }) => isLikelyKept)).toEqual([false, true, false]);
+});
+
+test.each([
+  ['kept', true],
+  ['undecided', false],
+  ['lacking', false],
+  ['busy', false],
+  ['unsaved', false],
+])('if the recall of an open vote ends as %s, finishVotes returns %s', async (kind, isFinished) => {
+  const { writer, finish } = writing();
+  const finishing = writer.finishVotes(() => true);
+  await finish({ kind });
+  expect(await finishing).toBe(isFinished);
 });
