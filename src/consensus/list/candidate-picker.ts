@@ -1,4 +1,5 @@
 import { formatHostPort } from '../../basics/address.js';
+import { holdsForMajority } from '../../basics/majority.js';
 import { countsForQuorum, isAvailable, isGone, isLive, isOurs, type Member } from '../../gossip/peers/member.js';
 import { hasYieldedTo } from '../../gossip/peers/self.js';
 import { type Counted, isAlive, isUp } from '../../gossip/peers/voter-table.js';
@@ -8,6 +9,7 @@ import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, vote
 import type { VoterParts } from '../learning/voter-parts.js';
 import type { ListAdopter } from './list-adopter.js';
 import { type Electors, improving, nextElectors, type Roll, spread, type ZoneOf } from './next-list.js';
+import { isOlderVoter, withNewVotersFirst } from './older-voters.js';
 
 /**
  * Timeout for asking a node whether it is ready or stopping. A stalled node delays a change of the list by this much.
@@ -91,7 +93,17 @@ export class CandidatePicker {
     if (electors !== undefined && (await this.#losesValues(electors, roll, list)))
       return { electors: undefined, isLater: true, dueMs };
     const isDeferred = electors === undefined && joining.length > 0 && !table.isMixed;
-    return { electors, isLater: isLater || isDeferred, dueMs };
+    const wanted = { electors, isLater: isLater || isDeferred, dueMs };
+    const reordered = electors === undefined && withNewVotersFirst(list, this.#parts.peers.members);
+    if (!reordered) return wanted;
+    return (await this.#haveNewVotersLearned(list)) ? { ...wanted, electors: reordered } : { ...wanted, isLater: true };
+  }
+
+  /** Only for 0.10.0. If the new voters came first any earlier, the queues would pause until they have learned. */
+  async #haveNewVotersLearned(list: VoterList): Promise<boolean> {
+    const hasLearned = async (voter: Voter): Promise<boolean> =>
+      !isOlderVoter(voter, this.#parts.peers.members) && (await this.#askCandidate(voter, list))?.isReady === true;
+    return holdsForMajority(await Promise.all(list.voters.map(hasLearned)), Boolean);
   }
 
   /**

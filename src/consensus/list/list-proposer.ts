@@ -17,7 +17,6 @@ import { UNUSED_MS } from '../deciding/ttl-limit.js';
 import type { FirstList } from './first-list.js';
 import type { ListParts } from './list-parts.js';
 import { type ListSearch, PATIENCE_MS } from './list-search.js';
-import { withNewVotersFirst } from './older-voters.js';
 import type { ProofSearch } from './proof-search.js';
 import { AGAIN_MS, type Finding } from './review.js';
 
@@ -60,11 +59,7 @@ export class ListProposer {
   async #plan(list: VoterList, rank: number): Promise<Plan> {
     const { voterTable: table } = this.#parts.peers;
     const { ttlLimit, succession, rightToVote } = this.#parts.adopter;
-    const {
-      electors = withNewVotersFirst(list, this.#parts.peers.members),
-      isLater,
-      dueMs,
-    } = await this.#parts.picker.wanted(list);
+    const { electors, isLater, dueMs } = await this.#parts.picker.wanted(list);
     if (this.#parts.adopter.list !== list) return { kind: 'retry' };
     const mayLower = rank === 0 && list.longestSeconds > FIRST_LONGEST_S;
     const limits = { longestSeconds: ttlLimit.wanted(mayLower), leaseSeconds: ttlLimit.wantedForLeases };

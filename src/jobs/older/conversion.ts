@@ -1,8 +1,8 @@
 // Only for 0.10.0. Say A, B and C vote, and are upgraded in that order:
 //
 // 1. While only A is new, it passes its calls on queues to B and C, and votes on their task keys.
-// 2. Once B is new too, the list puts A and B first. Under that list, they refuse C's votes on task keys. So no such key
-//    can change any more, and C passes its calls to A.
+// 2. Once B is new too, and has learned the past decisions, the list puts A and B first. Under that list, they refuse C's
+//    votes on task keys. So no such key can change any more, and C passes its calls to A.
 // 3. The coordinator gets the last state of every task key: see `survey.ts`. Before it serves a queue, it writes that
 //    queue's keys into the log. It then deletes them.
 
@@ -84,11 +84,25 @@ export class Conversion implements StoreObserver, OlderNodes {
     const { voterTable, members } = this.#parts.cluster;
     const { list } = voterTable;
     if (this.#known?.revision === members.revision && this.#known.list === list) return this.#known;
-    const older = (list?.voters ?? []).map((voter) => isOlderVoter(voter, members));
-    const isSwitched = list === undefined || (areMostVotersNew(list, members) && !older[0]);
+    const hasOlder = list?.voters.some((voter) => isOlderVoter(voter, members)) === true;
+    const isSwitched = !hasOlder || this.#putsNewVotersFirst(list);
     if (!isSwitched && !this.#logs.hasHeads) this.#isSurveyed = false;
-    this.#known = { list, revision: members.revision, hasOlder: older.includes(true), isSwitched };
+    this.#known = { list, revision: members.revision, hasOlder, isSwitched };
     return this.#known;
+  }
+
+  /**
+   * A killed voter stays first until the list names its next process. So its upgrade must not make the switch, and a
+   * later restart must not undo it.
+   */
+  #putsNewVotersFirst(list: VoterList): boolean {
+    const { self, cluster } = this.#parts;
+    const [first] = list.voters;
+    if (first === undefined || isOlderVoter(first, cluster.members) || !areMostVotersNew(list, cluster.members))
+      return false;
+    const wasSwitched = this.#known?.hasOlder === true && this.#known.isSwitched;
+    const latest = first.id === self.id ? self : cluster.members.get(first.id)?.extension;
+    return wasSwitched || latest?.instance === first.instance;
   }
 
   /** Whether this node's task keys may be outdated or incomplete. That includes a node whose own restart made the switch. */

@@ -8,10 +8,10 @@
 // 3. The coordinator copies the task keys from all running voters.
 
 import { majorityOf } from '../../basics/majority.js';
+import { isOlderVoter } from '../../consensus/list/older-voters.js';
 import type { RunningVoter } from '../../gossip/peers/latency.js';
-import { isAvailable } from '../../gossip/peers/member.js';
+import { isLive, isOurs } from '../../gossip/peers/member.js';
 import { within } from '../../ports/timers.js';
-import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import type { HeldKey } from '../../wire/requests.js';
 import type { Voter } from '../../wire/voter-list.js';
 import type { JobParts } from '../cluster-for-jobs.js';
@@ -63,12 +63,15 @@ export class Survey {
     return false;
   }
 
-  /** Also asks a restarted node whose earlier process is still in the list. Resolves with false to ask again. */
-  async #finishVotesOf({ id }: Voter): Promise<boolean> {
+  /**
+   * Also asks a suspect, and a restarted node whose earlier process is still in the list. Resolves with false to ask
+   * again.
+   */
+  async #finishVotesOf(voter: Voter): Promise<boolean> {
     const { self, cluster } = this.#parts;
-    if (id === self.id) return this.finishVotes();
-    const member = cluster.members.get(id);
-    if (member === undefined || !isAvailable(member) || member.protocol === PREVIOUS_PROTOCOL) return true;
+    if (voter.id === self.id) return this.finishVotes();
+    const member = cluster.members.get(voter.id);
+    if (member === undefined || !isLive(member) || !isOurs(member) || isOlderVoter(voter, cluster.members)) return true;
     const asked = await cluster.replicaClient.ask<'job'>(member, { op: 'job', call: FINISH_VOTES }, STEP_MS);
     return asked.kind === 'ok' && asked.answer.outcome?.['isFinished'] === true;
   }

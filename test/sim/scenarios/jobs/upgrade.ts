@@ -12,6 +12,7 @@ import { Callers } from './callers.js';
 import { recovered } from './jobs.js';
 
 export const UPGRADED = 'an upgrade keeps every task in its place, and every lease';
+const NO_PAUSE = 'the queues switch only after the upgraded voters have learned the past decisions';
 
 const queue = 'jobs';
 const TTL_S = 3600;
@@ -36,6 +37,10 @@ function storeOlderKey(nodes: readonly SimNode[], id: string, text: string): voi
 function hasSwitched({ core: { cluster } }: SimNode): boolean {
   const older = (cluster.listChanger.list?.voters ?? []).map((voter) => isOlderVoter(voter, cluster.members));
   return older[0] === false && 2 * older.filter(Boolean).length < older.length;
+}
+
+function closesKeys({ core }: SimNode): boolean {
+  return core.cluster.registers.guard?.isClosedToOlder(keyOfTask(queue, '1')) === true;
 }
 
 /** A real node of 0.10.0 accepts votes on task keys, also after the switch. */
@@ -96,7 +101,7 @@ export const queueUpgrade: Scenario = {
 
     for (const each of cluster.nodes) neverCloseKeys(each);
 
-    // A killed voter keeps its place in the list. So the coordinator's own restart may make the switch.
+    // A killed voter keeps its place until the list names its next process. So the first voter may be upgraded last.
     const endsWithCoordinator = chance(rng, 0.5);
     const majority = (endsWithCoordinator ? inVotingOrder(cluster) : cluster.seats).slice(0, Math.floor(size / 2) + 1);
     const [first, ...others] = (endsWithCoordinator ? majority.toReversed() : majority) as [Seat, ...Seat[]];
@@ -109,6 +114,9 @@ export const queueUpgrade: Scenario = {
     const last = others.at(-1)?.node as SimNode;
     const isVoter = (): boolean =>
       node.core.cluster.listChanger.list?.voters.some(({ instance }) => instance === last.self.instance) === true;
+    await world.runUntil(() => closesKeys(node), 90_000);
+    if (!last.core.state.now.hasJoined)
+      world.violated(NO_PAUSE, `${node.id} refuses older votes, but ${last.id} is still learning`);
     await world.runUntil(() => isVoter() && hasSwitched(node), 90_000);
 
     // The last writes of 0.10.0 have missed the coordinator.
