@@ -1,14 +1,14 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { PlainRoutes } from '../../../src/api/data/data-routes.js';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { MEMBERS_STATUS, OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask } from '../support/ask.js';
 import { startReplaced } from '../support/replaced-node.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';
 import { TreeNodes } from '../support/tree-nodes.js';
+import { watchLane } from '../support/watch-lane.js';
 
 const nodes = new TreeNodes();
 afterEach(() => nodes.stop());
@@ -53,10 +53,9 @@ test('a node lists the members of its enclave, and only for a client that asks a
   expect(await listOf(child)).toBeUndefined();
   expect((await ask(a.port, 'GET', '/v1/data/key')).headers).not.toHaveProperty('x-repram-members');
 
-  const fastLane = vi.spyOn(PlainRoutes.prototype, 'answer');
-  onTestFinished(() => fastLane.mockRestore());
+  const laneServed = watchLane();
   expect(await listOf(b, list.tag)).toBeUndefined();
-  expect(fastLane).toHaveLastReturnedWith(true);
+  expect(laneServed()).toBe(true);
 });
 
 test('an idle session hears of a new member, and of its node leaving', async () => {

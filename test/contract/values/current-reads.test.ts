@@ -1,16 +1,14 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { PlainRoutes } from '../../../src/api/data/data-routes.js';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
-import { Lookups } from '../../../src/cluster/calls/lookups.js';
 import { PlainWrites } from '../../../src/cluster/calls/plain-writes.js';
 import { CURRENT_READ, OPERATIONS } from '../../../src/contract/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
-import { TreeManager } from '../../../src/tree/tree-manager.js';
 import { ask, json, metric } from '../support/ask.js';
 import { callBySession } from '../support/session-calls.js';
 import { get, holds, metricIs, put, TreeNodes } from '../support/tree-nodes.js';
+import { watchLane } from '../support/watch-lane.js';
 
 const CURRENT = '?consistency=quorum&current=true';
 const UNREACHED = { kind: 'unreached', answered: 1, needed: 2 } as const;
@@ -211,19 +209,6 @@ describe('without a majority', () => {
 });
 
 const LANE_QUERIES = [CURRENT, '?current=true', '?consistency=quorum', '?current=true&consistency=one'];
-
-/**
- * Returns a function that says whether the fast lane served the last read. Also hides stalls of this process, after
- * which a node marks its answers and leaves reads to the router.
- */
-function watchLane(): () => unknown {
-  const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
-  const trusts = vi.spyOn(Lookups.prototype, 'trusts').mockReturnValue(true);
-  const mark = vi.spyOn(TreeManager.prototype, 'sendsClientsAway', 'get').mockReturnValue(false);
-  for (const spy of [lane, trusts, mark]) onTestFinished(() => spy.mockRestore());
-  // The spy also sees the requests between the nodes.
-  return () => lane.mock.results[lane.mock.calls.findLastIndex(([{ url }]) => url.startsWith('/v1/data/'))]?.value;
-}
 
 test.each(LANE_QUERIES)('the fast lane serves and counts a read of a small value with %s', async (query) => {
   await put(writer, 'small', 'x');
