@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { LatencyAnnouncer } from '../../../../src/consensus/latency-announcer.js';
+import { PREVIOUS_PROTOCOL, PROTOCOL } from '../../../../src/wire/protocol.js';
 import { measuredPeers } from '../../../support/measured-peers.js';
 import { RecordingLog } from '../../../support/ports.js';
 
@@ -48,8 +49,7 @@ test('the distance to a majority ignores a far minority and a single pause', () 
 });
 
 /** Returns the announcements in ten minutes. */
-function announced(lagMsAt) {
-  const node = nodeA();
+function announced(lagMsAt, node = nodeA()) {
   const lag = { ms: 0 };
   const all = [];
   const { clock } = node;
@@ -78,4 +78,13 @@ test.each([
 test('a voter that is slow only while it has the work takes it back ever more rarely', () => {
   const returns = announced((_, isSkipped) => (isSkipped ? 0 : 100)).filter((ms) => ms === 0);
   expect(returns).toHaveLength(6);
+});
+
+test('a slow voter says so only after the last voter of 0.10.0 has been upgraded', () => {
+  const node = nodeA();
+  const lagMsAt = (second) => {
+    node.members.get('b').protocol = second < 60 ? PREVIOUS_PROTOCOL : PROTOCOL;
+    return second < 60 ? 200 : 300;
+  };
+  expect(announced(lagMsAt, node)).toEqual([300]);
 });
