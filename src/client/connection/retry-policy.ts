@@ -135,13 +135,15 @@ function stepWhenBusy({ fault, isInDoubt, retryAfterMs, leftMs }: AfterFault): S
   return later(fault === 'blocked' ? BLOCK_POLL_MS : retryAfterMs);
 }
 
-function stepWithoutDoubt({ fault, times, wasHeard, hasOthers, wasDenied }: AfterFault): Step {
+function stepWithoutDoubt({ kind, fault, times, wasHeard, hasOthers, wasDenied }: AfterFault): Step {
   if (fault === 'all-silent') return FAIL;
   if (fault === 'closed' && times < 2) return AGAIN;
   // A connection goes stale when its node restarts, and we only find out by using it.
   if (fault === 'broken' && times === 0 && wasHeard) return AGAIN;
   // The token is probably wrong, and the caller should learn that soon.
   if (wasDenied) return NEXT;
+  // A working node can't tell either if another change has overtaken a slow put.
+  if (kind === 'put' && fault === 'unknown' && times === 0) return later(0);
   // The node may have stalled only briefly, and the others may fail.
   const isFirstStall = (fault === 'timeout' || fault === 'silent') && times === 0;
   return isFirstStall && hasOthers ? later(0) : NEXT;
