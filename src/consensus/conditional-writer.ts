@@ -44,7 +44,10 @@ export interface ConditionalOptions {
 
 /** A change that depends on the key's current value. Its plan may run several times. A new key has no holder. */
 export interface Update
-  extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'isRepeat' | 'untilMs' | 'onRefused'> {
+  extends Pick<
+    Proposal,
+    'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'adoptsStored' | 'isRepeat' | 'untilMs' | 'onRefused'
+  > {
   /** Set if the plan will probably keep the value. A read is then tried before a vote. */
   readonly isLikelyKept?: boolean;
 }
@@ -109,6 +112,7 @@ export class ConditionalWriter {
       isData: true,
       isUnfenced,
       isSmall,
+      adoptsStored: update.adoptsStored,
       isRepeat,
       readsValue: true,
       untilMs,

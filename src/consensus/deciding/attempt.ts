@@ -338,7 +338,7 @@ class SecondRound {
   #mustVote(found: KeyState): boolean {
     const { proposal, mayTakeEffect } = this.#state;
     if (mayTakeEffect || proposal.isConcluding || proposal.isRepeat) return true;
-    if (hasUnsettledValue(found, this.#clock.nowMs())) return true;
+    if (hasUnsettledValue(found, this.#clock.nowMs()) || (proposal.adoptsStored && found.isPartlyStored)) return true;
     return proposal.isToBeTold === true && (found.decided !== undefined || !found.isAgreed);
   }
 

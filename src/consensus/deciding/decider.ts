@@ -142,7 +142,7 @@ export class Decider {
   async keepWithoutVote(key: string, proposal: Proposal): Promise<ProposalResult | undefined> {
     if (needsVote(proposal)) return undefined;
     const seen = await this.look(key, proposal.isData, proposal.isSmall);
-    if (seen === undefined) return undefined;
+    if (seen === undefined || (proposal.adoptsStored && seen.isPartlyStored)) return undefined;
     const { decided, newest } = seen;
     const present = presentOf(this.#ports, key, newest, proposal);
     if (present === 'no-bytes') return undefined;
@@ -165,7 +165,7 @@ export class Decider {
    *
    * @param isData true if the read must also work while voters wait for old claims to expire
    */
-  async look(key: string, isData = false, withValue = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
+  async look(key: string, isData = false, withValue = false): Promise<KeyState | undefined> {
     const { clock } = this.#ports;
     const askedMs = clock.nowMs();
     const outcome = await this.#polls.ask(withValue ? { ...lookAt(key), withValue } : lookAt(key), { isData });
@@ -176,6 +176,6 @@ export class Decider {
     if (expiresBetween(newest, askedMs, nowMs)) return undefined;
     if (hasReplacedLock(state, nowMs) || hasUnsettledValue(state, nowMs)) return undefined;
     const hasEnded = hasExpired(decided, nowMs);
-    return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
+    return newest !== decided || (isAgreed && !hasEnded) ? state : undefined;
   }
 }

@@ -36,6 +36,8 @@ export interface Proposal {
   readonly readsValue?: true;
   /** Set if the value is so small that voters should always send it. That saves a round if this node's copy is stale. */
   readonly isSmall?: boolean;
+  /** Set if a stored value that only some voters have must win a vote before it is kept. Otherwise it could vanish. */
+  readonly adoptsStored?: boolean | undefined;
   /** Set if nobody gets the new version as a fencing number. It may then share a millisecond with the last version. */
   readonly isUnfenced?: boolean;
   /** The TTL of the value that `plan` is expected to choose. */
