@@ -90,9 +90,13 @@ export class Users {
     });
   }
 
-  /** A node with a lower limit rightly grants less time than the model expects. So may a node that attaches to it. */
+  /**
+   * A node with a lower limit rightly grants less time than the model expects. So may a node that attaches to it, even
+   * while the call is running.
+   */
   #grantsFullTtl(seat: Seat): boolean {
-    const deciding = seat.node?.isTransient ? [seat, ...this.#nodes.members] : [seat];
+    const mayAttach = seat.node?.isTransient || seat.config.inbound === 'auto';
+    const deciding = mayAttach ? [seat, ...this.#nodes.members] : [seat];
     return !deciding.some((each) => this.#nodes.has(each, 'TTL'));
   }
 
