@@ -44,7 +44,7 @@ export const FENCES: readonly Mutation[] = [
   {
     ...RACES,
     name: 'reads-ignore-fences',
-    seed: 13,
+    seed: 36,
     plant: method(Registers, 'take', (_, take, step, mayTakeOffer) => {
       const result = take(step, mayTakeOffer);
       return step.kind === 'look' && result.kind === 'told' ? { ...result, mayBeLocked: undefined } : result;

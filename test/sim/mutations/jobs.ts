@@ -69,7 +69,7 @@ export const JOBS: readonly Mutation[] = [
     name: 'a-lost-segment-stays-folded',
     caughtBy: ALL_DONE,
     scenario: 'crowded-jobs',
-    seed: 5,
+    seed: 11,
     plant: method(Draft, 'undo', () => undefined),
   },
   {

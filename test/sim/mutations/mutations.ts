@@ -77,6 +77,7 @@ const VALUES: readonly Mutation[] = [
     name: 'values-go-early',
     caughtBy: INVARIANTS.retention,
     scenario: 'mixed',
+    seed: 2,
     plant: method(MemoryStore, 'put', (_, put, entry) => put(expiringLater(entry, -1000))),
   },
   {
@@ -128,6 +129,7 @@ const WRITES: readonly Mutation[] = [
     name: 'the-dead-do-not-count-for-the-quorum',
     caughtBy: INVARIANTS.quorum,
     scenario: 'majority-crash',
+    seed: 5,
     plant: both(
       method(MemberTable, 'replicaCount', (members) => 1 + members.enclavePeers().length),
       getter(Quorums, 'writesNeedVoters', () => false),
@@ -148,6 +150,7 @@ const WRITES: readonly Mutation[] = [
     name: 'rumoured-nodes-acknowledge',
     caughtBy: INVARIANTS.quorum,
     scenario: 'false-acks-rumoured',
+    seed: 167,
     plant: method(MemberTable, 'learn', (members, learn, info, evidence) => {
       const isMember = learn(info, evidence);
       members.heard(info.id);
@@ -202,7 +205,7 @@ const WRITES: readonly Mutation[] = [
     name: 'a-quorum-read-counts-its-own-copy-as-a-majority',
     caughtBy: INVARIANTS.registers,
     scenario: 'busy-key',
-    seed: 112,
+    seed: 140,
     plant: method(CopyCheck, 'outcomeOf', (_, outcomeOf, replies) => outcomeOf([...replies, ...replies, ...replies])),
   },
   {

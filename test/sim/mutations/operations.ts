@@ -3,6 +3,7 @@
 import { Calls } from '../../../src/cluster/calls/calls.js';
 import { Roster } from '../../../src/cluster/roster.js';
 import { ListChanger } from '../../../src/consensus/list/list-changer.js';
+import { RootListGossip } from '../../../src/gossip/membership/root-list-gossip.js';
 import { MemberTable } from '../../../src/gossip/peers/member-table.js';
 import { Roots } from '../../../src/gossip/peers/roots.js';
 import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
@@ -52,7 +53,11 @@ export const OPERATIONS: readonly Mutation[] = [
     caughtBy: INVARIANTS.rootsStay,
     scenario: 'replayed-list',
     seed: 38,
-    plant: method(Roster, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
+    // A newcomer would get the newest list from the members, before it could act on the replayed one.
+    plant: both(
+      method(Roster, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
+      method(RootListGossip, 'receive', () => undefined),
+    ),
   },
   {
     name: 'a-claim-ignores-the-holder',

@@ -16,7 +16,7 @@ export const UNEQUAL: readonly Mutation[] = [
     name: 'a-small-node-uses-half-its-room',
     caughtBy: INVARIANTS.replicas,
     scenario: 'mixed',
-    seed: 226,
+    seed: 90,
     plant: method(MemoryStore, 'put', (store, put, entry) =>
       store.held.bytes > store.maxBytes / 2 ? 'full' : put(entry),
     ),

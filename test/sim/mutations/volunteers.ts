@@ -15,7 +15,7 @@ export const VOLUNTEERS: readonly Mutation[] = [
     name: 'a-root-believes-its-own-removal',
     caughtBy: INVARIANTS.rootsAreReady,
     scenario,
-    seed: 8,
+    seed: 7,
     plant: method(VolunteerFilter, 'message', (_, filter, message) => {
       if (message.type !== 'PING') return filter(message);
       const { to, updates = [] } = message;

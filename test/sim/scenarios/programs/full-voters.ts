@@ -12,7 +12,7 @@ const IDLE_MS = 16_000;
 
 export const fullVoters: Scenario = {
   name: 'full-voters',
-  summary: 'two large nodes stop, and leave two full voters as a majority',
+  summary: 'two large nodes stop, and leave two full voters as a majority; then the third large node crashes',
   isUnrestricted: true,
   async play(world) {
     world.resetObservers();
@@ -43,10 +43,16 @@ export const fullVoters: Scenario = {
     await world.run(IDLE_MS);
     for (const seat of large.slice(0, 2)) await cluster.leave(seat);
     await world.run(3000);
-    for (const seat of small) {
-      program.client = program.connect([seat]);
-      for (const { read } of [seen, missed]) await finish(world, read(program));
-    }
+    const readOnSmall = async (): Promise<void> => {
+      for (const seat of small) {
+        program.client = program.connect([seat]);
+        for (const { read } of [seen, missed]) await finish(world, read(program));
+      }
+    };
+    await readOnSmall();
+    // Reads prefer the last large voter. Without it, they may fail, but must not miss a counter.
+    for (const { node } of large.slice(2)) if (node) world.kill(node);
+    await readOnSmall();
     for (const { histories, invariant } of [seen, missed])
       for (const history of histories) history.check(world, invariant);
   },
