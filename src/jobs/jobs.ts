@@ -159,6 +159,7 @@ export class Jobs {
     cluster.registers.guard = {
       verdictOn: (step, own) => guard.verdictOn(step, own),
       isClosedToOlder: (key) => conversion.isClosedToOlder(key),
+      hasLogs: () => logs.hasHeads,
     };
     cluster.repair.missedWrites.gaps.subscribe(() => this.outcomes.wakeAll());
     cluster.replica.onJob = (request, sender) => this.#receive(request, sender);

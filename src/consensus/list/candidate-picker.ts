@@ -96,7 +96,9 @@ export class CandidatePicker {
     const wanted = { electors, isLater: isLater || isDeferred, dueMs };
     const reordered = electors === undefined && withNewVotersFirst(list, this.#parts.peers.members);
     if (!reordered) return wanted;
-    return (await this.#haveNewVotersLearned(list)) ? { ...wanted, electors: reordered } : { ...wanted, isLater: true };
+    // Restarts can put an old voter first again, and it can't serve a log.
+    const isDue = this.#parts.registers.guard?.hasLogs() || (await this.#haveNewVotersLearned(list));
+    return isDue ? { ...wanted, electors: reordered } : { ...wanted, isLater: true };
   }
 
   /** Only for 0.10.0. If the new voters came first any earlier, the queues would pause until they have learned. */

@@ -56,6 +56,8 @@ export interface LogGuard {
   verdictOn(step: VoteStep, own: Decided | undefined): 'fits' | 'full' | 'behind' | undefined;
   /** Only for 0.10.0: whether a node of that release may no longer vote on the key. */
   isClosedToOlder(key: string): boolean;
+  /** Only for 0.10.0: whether some queue is a log already. */
+  hasLogs(): boolean;
 }
 
 /**

@@ -71,7 +71,7 @@ export class Conversion implements StoreObserver, OlderNodes {
   constructor(parts: JobParts, logs: Logs) {
     this.#parts = parts;
     this.#logs = logs;
-    this.#survey = new Survey(parts, () => this.isSwitched);
+    this.#survey = new Survey(parts, logs, () => this.isSwitched);
     parts.cluster.voterTable.changes.subscribe(() => this.#voters);
   }
 

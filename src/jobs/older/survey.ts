@@ -10,11 +10,12 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isOlderVoter } from '../../consensus/list/older-voters.js';
 import type { RunningVoter } from '../../gossip/peers/latency.js';
-import { isLive, isOurs } from '../../gossip/peers/member.js';
+import { isAvailable, isLive, isOurs } from '../../gossip/peers/member.js';
 import { within } from '../../ports/timers.js';
 import type { HeldKey } from '../../wire/requests.js';
 import type { Voter } from '../../wire/voter-list.js';
 import type { JobParts } from '../cluster-for-jobs.js';
+import type { Logs } from '../log/logs.js';
 import { isOlderKey } from './older-format.js';
 
 /** Asks a voter to run `Survey.finishVotes`. */
@@ -27,11 +28,13 @@ const RETRY_MS = 50;
 /** Brings the last state of every task key into this node's store. */
 export class Survey {
   readonly #parts: JobParts;
+  readonly #logs: Pick<Logs, 'hasHeads'>;
   readonly #isSwitched: () => boolean;
 
   /** @param isSwitched whether this node refuses votes on task keys */
-  constructor(parts: JobParts, isSwitched: () => boolean) {
+  constructor(parts: JobParts, logs: Pick<Logs, 'hasHeads'>, isSwitched: () => boolean) {
     this.#parts = parts;
+    this.#logs = logs;
     this.#isSwitched = isSwitched;
   }
 
@@ -72,6 +75,8 @@ export class Survey {
     if (voter.id === self.id) return this.finishVotes();
     const member = cluster.members.get(voter.id);
     if (member === undefined || !isLive(member) || !isOurs(member) || isOlderVoter(voter, cluster.members)) return true;
+    // A log shows that an earlier survey has finished the votes, so a suspect needn't hold up a failover.
+    if (this.#logs.hasHeads && !isAvailable(member)) return true;
     const asked = await cluster.replicaClient.ask<'job'>(member, { op: 'job', call: FINISH_VOTES }, STEP_MS);
     return asked.kind === 'ok' && asked.answer.outcome?.['isFinished'] === true;
   }
