@@ -170,7 +170,7 @@ def _without_doubt(state: AfterFault) -> Step:
     # The token is probably wrong, and the caller should learn that soon.
     if state.was_denied:
         return _NEXT
-    # A working node can't tell either if another change has overtaken a slow put.
+    # The node may be fine. It also reports an unknown outcome when another change has overtaken a slow put.
     if state.kind == "put" and fault == "unknown" and times == 0:
         return Step("later")
     # The node may have stalled only briefly, and the others may fail.

@@ -142,7 +142,7 @@ function stepWithoutDoubt({ kind, fault, times, wasHeard, hasOthers, wasDenied }
   if (fault === 'broken' && times === 0 && wasHeard) return AGAIN;
   // The token is probably wrong, and the caller should learn that soon.
   if (wasDenied) return NEXT;
-  // A working node can't tell either if another change has overtaken a slow put.
+  // The node may be fine. It also reports an unknown outcome when another change has overtaken a slow put.
   if (kind === 'put' && fault === 'unknown' && times === 0) return later(0);
   // The node may have stalled only briefly, and the others may fail.
   const isFirstStall = (fault === 'timeout' || fault === 'silent') && times === 0;
