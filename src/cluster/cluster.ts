@@ -168,6 +168,7 @@ export class Cluster {
     const shared = { membership, sync, formation, upstream, spreader };
     this.inbox = new Inbox(ports.metrics, peers, { ...shared, volunteers, applier, receiver });
     voting.replicas = writer;
+    conditional.reader = reader;
     const announcer = new LatencyAnnouncer(ports, peers, voting.adopter.memory.disk, (announcement) => {
       roster.become(announcement);
       notices.describeSelfToVoters();

@@ -4,7 +4,7 @@ import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, isLock, type Version } from '../basics/version.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
-import { BUSY_VOTERS, type Recall } from '../replication/quorum-reader.js';
+import { BUSY_VOTERS, type QuorumReader, type Recall } from '../replication/quorum-reader.js';
 import { LACKING_VOTERS } from '../replication/voter-survey.js';
 import {
   type ChangeOutcome,
@@ -44,10 +44,7 @@ export interface ConditionalOptions {
 
 /** A change that depends on the key's current value. Its plan may run several times. A new key has no holder. */
 export interface Update
-  extends Pick<
-    Proposal,
-    'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'adoptsStored' | 'isRepeat' | 'untilMs' | 'onRefused'
-  > {
+  extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'isRepeat' | 'untilMs' | 'onRefused'> {
   /** Set if the plan will probably keep the value. A read is then tried before a vote. */
   readonly isLikelyKept?: boolean;
 }
@@ -83,6 +80,8 @@ interface Turn {
  * class checks the condition and queues the proposals for each key, and `Decider` runs the vote.
  */
 export class ConditionalWriter {
+  /** Set once the reader exists, which needs this class too. */
+  reader: Pick<QuorumReader, 'makesLasting'> | undefined;
   readonly #ports: ConditionalPorts;
   readonly #options: ConditionalOptions;
   readonly #parts: ConditionalParts;
@@ -112,7 +111,6 @@ export class ConditionalWriter {
       isData: true,
       isUnfenced,
       isSmall,
-      adoptsStored: update.adoptsStored,
       isRepeat,
       readsValue: true,
       untilMs,
@@ -254,7 +252,16 @@ export class ConditionalWriter {
     let verdict = kept ?? (await this.#inTurn(key, proposal));
     while (verdict.kind === 'too-long' && (await this.#parts.changer.allow(verdict.seconds, isReservedKey(key))))
       verdict = await this.#inTurn(key, proposal);
-    return verdict;
+    return verdict.kind === 'kept' && verdict.isPartlyStored ? this.#afterWriteBack(key, verdict) : verdict;
+  }
+
+  /**
+   * A failed condition or a refused increment shows the key's state, as a read does. If only one voter had that state,
+   * the next call could miss it. A queue's keys need no write-back, because only votes change them.
+   */
+  async #afterWriteBack(key: string, kept: Extract<Decision, { readonly kind: 'kept' }>): Promise<ProposalResult> {
+    if (isReservedKey(key) || this.reader === undefined) return kept;
+    return (await this.reader.makesLasting(key, kept.present?.version)) ? kept : { kind: 'undecided' };
   }
 
   /** Runs proposals for the same key one at a time. */

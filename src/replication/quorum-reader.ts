@@ -112,6 +112,19 @@ export class QuorumReader {
     return (await this.#findVoters()) ?? (this.#parts.quorums.readsAskVoters ? this.#lister.page(query) : undefined);
   }
 
+  /**
+   * Reads a key that a vote has just looked at, so that a majority of the voters has its newest state. Resolves with
+   * whether later calls will see what the vote saw, or something newer. Never rejects.
+   *
+   * @param seen the version of the value that the vote saw, if it saw one
+   */
+  async makesLasting(key: string, seen: Version | undefined): Promise<boolean> {
+    if (!this.#parts.quorums.readsAskVoters) return true;
+    const outcome = await this.read(key);
+    if (outcome.kind !== 'found' && outcome.kind !== 'absent') return false;
+    return seen === undefined || compareVersions(versionIn(outcome) ?? LOWEST, seen) >= 0;
+  }
+
   /** Returns a failure unless this node knows the voters, or knows that there are none. */
   async #findVoters(): Promise<Unreached | undefined> {
     const { isSettled, mayBeAlone, settled } = this.#parts.formation;

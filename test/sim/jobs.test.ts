@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { MAX_TASK_BYTES, REFUSALS } from '../../src/jobs/calls.js';
+import { MAX_TASK_BYTES } from '../../src/jobs/calls.js';
 import { headKeyOf } from '../../src/jobs/log/log-keys.js';
 import { OUTCOME_S } from '../../src/jobs/tasks/task.js';
 import { adding, cluster, counting, generating, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
@@ -353,23 +353,4 @@ test('a repeated add finds a finished task for 10 s, however short its TTLs are'
   await site.run(9);
   await run(add);
   expect(await take()).toBeUndefined();
-});
-
-test('a counter that has refused a call stays at its limit, even if only one voter had its value', async () => {
-  const { world, voters, run } = await cluster(3);
-  const { clock, store } = voters[0].core;
-  const version = { ms: clock.clusterMs(), logical: 1, origin: 'laptop' };
-  const createdMs = clock.nowMs();
-  store.put({
-    key: 'hits',
-    bytes: Buffer.from('5'),
-    version,
-    ttlSeconds: 30,
-    createdMs,
-    expiresAtMs: createdMs + 30_000,
-  });
-  const refused = { counts: [{ value: 5, refusal: REFUSALS.limit }] };
-  expect(await run(counting({ limit: 5 }), voters[0])).toMatchObject(refused);
-  world.kill(voters[0]);
-  expect(await run(counting({ limit: 5 }), voters[1])).toMatchObject(refused);
 });

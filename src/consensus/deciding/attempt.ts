@@ -316,14 +316,15 @@ class SecondRound {
    */
   async #keep(found: KeyState, present: Present, receipts: Receipts): Promise<Outcome> {
     const { proposal, lessons } = this.#state;
-    const { decided, isAgreed, newest } = found;
+    const { decided, isAgreed, newest, isPartlyStored } = found;
     const isWhole = present === undefined || newest?.bytes !== undefined;
     if (proposal.isToBeTold && !isWhole) return this.#retryWithValue();
 
     const nowMs = this.#clock.nowMs();
     const gone = hasEnded(found, nowMs) && !proposal.isConcluding ? this.#deletionAfter(decided) : undefined;
     const version = gone?.version ?? newest?.version;
-    const verdict = lessons.obstacle ?? { kind: 'kept', present, version, lineage: lineageOf(decided), receipts };
+    const lineage = lineageOf(decided);
+    const verdict = lessons.obstacle ?? { kind: 'kept', present, version, lineage, receipts, isPartlyStored };
     const isCertain = newest !== decided || (isAgreed && !hasExpired(decided, nowMs));
     if (isCertain && !this.#mustVote(found) && !receipts.hasFound) return verdict;
     if (gone === undefined) return (await this.#confirm(found)) ?? verdict;
@@ -338,7 +339,7 @@ class SecondRound {
   #mustVote(found: KeyState): boolean {
     const { proposal, mayTakeEffect } = this.#state;
     if (mayTakeEffect || proposal.isConcluding || proposal.isRepeat) return true;
-    if (hasUnsettledValue(found, this.#clock.nowMs()) || (proposal.adoptsStored && found.isPartlyStored)) return true;
+    if (hasUnsettledValue(found, this.#clock.nowMs())) return true;
     return proposal.isToBeTold === true && (found.decided !== undefined || !found.isAgreed);
   }
 

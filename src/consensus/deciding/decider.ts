@@ -142,13 +142,13 @@ export class Decider {
   async keepWithoutVote(key: string, proposal: Proposal): Promise<ProposalResult | undefined> {
     if (needsVote(proposal)) return undefined;
     const seen = await this.look(key, proposal.isData, proposal.isSmall);
-    if (seen === undefined || (proposal.adoptsStored && seen.isPartlyStored)) return undefined;
-    const { decided, newest } = seen;
+    if (seen === undefined) return undefined;
+    const { decided, newest, isPartlyStored } = seen;
     const present = presentOf(this.#ports, key, newest, proposal);
     if (present === 'no-bytes') return undefined;
     const receipts = new Receipts(decided, this.#ports.clock.clusterMs());
     if (proposal.plan(present, 0, receipts) !== 'keep' || receipts.hasFound) return undefined;
-    return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided), receipts };
+    return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided), receipts, isPartlyStored };
   }
 
   /** Whether some voter's store has this version of the key, or a later one. */

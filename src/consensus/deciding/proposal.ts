@@ -36,8 +36,6 @@ export interface Proposal {
   readonly readsValue?: true;
   /** Set if the value is so small that voters should always send it. That saves a round if this node's copy is stale. */
   readonly isSmall?: boolean;
-  /** Set if a stored value that only some voters have must win a vote before it is kept. Otherwise it could vanish. */
-  readonly adoptsStored?: boolean | undefined;
   /** Set if nobody gets the new version as a fencing number. It may then share a millisecond with the last version. */
   readonly isUnfenced?: boolean;
   /** The TTL of the value that `plan` is expected to choose. */
@@ -85,7 +83,7 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
 /**
  * - `changed`: the change was decided. `entry` is the new value or the deletion.
  * - `kept`: no change was needed. `version` identifies the current value or its deletion. `lineage` lists the latest
- *   decisions, newest first.
+ *   decisions, newest first. `isPartlyStored` means that `version` is a stored entry which a majority may lack.
  * - `undecided`: no majority was reachable. Nothing has changed.
  * - `busy`: the voters have used up their budget for registers. Nothing has changed.
  * - `lacking`: the voters that answer are full, and may lack the key's value. Nothing has changed.
@@ -108,6 +106,7 @@ export type ProposalResult =
       readonly version: Version | undefined;
       readonly lineage: readonly Version[];
       readonly receipts: Receipts;
+      readonly isPartlyStored?: boolean | undefined;
     }
   | Extract<PollOutcome, { readonly kind: 'waiting' }>
   | { readonly kind: 'lost'; readonly waitMs: number }

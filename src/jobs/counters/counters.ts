@@ -142,7 +142,6 @@ export class Counters {
       ttlSeconds,
       isUnfenced: true,
       isSmall: true,
-      adoptsStored: true,
       isRepeat: ids.some(isRepeat),
       isLikelyKept: likely === 'keep',
       onRefused: (isOpen: boolean) => this.#lost(key, untilMs, isOpen, ids.every(Boolean)),
