@@ -5,7 +5,7 @@ import { ceilingMs } from '../ports/backoff.js';
 import type { Ports } from '../ports/ports.js';
 import { MAX_MAJORITY_MS } from '../wire/node-info.js';
 import { isIn } from '../wire/voter-list.js';
-import { isOlderVoter } from './list/older-voters.js';
+import { hasOlderVoter } from './list/older-voters.js';
 import type { DiskHealth } from './memory/disk-health.js';
 
 /** How long a voter must have been quicker before it says so. That doubles with each relapse, so that it doesn't flap. */
@@ -59,10 +59,10 @@ export class LatencyAnnouncer {
 
   #measure(): number {
     const { self, members, voterTable, latency, lag } = this.#peers;
-    const listed = voterTable.list?.voters ?? [];
-    if (listed.length < 2 || !isIn(listed, self)) return 0;
+    const { list } = voterTable;
+    if (list === undefined || list.voters.length < 2 || !isIn(list.voters, self)) return 0;
     // Only for 0.10.0. If the new voters were slow, its nodes would ask an old voter, which calls every log empty.
-    if (listed.some((voter) => isOlderVoter(voter, members))) return 0;
+    if (hasOlderVoter(list, members)) return 0;
     if (lag.isStalling || this.#disk.isFailing) return Number.POSITIVE_INFINITY;
     return Math.min(MAX_MAJORITY_MS, Math.ceil(lag.ms + Math.max(latency.leastMajorityMs, this.#disk.writeMs)));
   }

@@ -13,6 +13,10 @@ export function isOlderVoter({ id }: Pick<Voter, 'id'>, members: Members): boole
   return members.get(id)?.protocol === PREVIOUS_PROTOCOL;
 }
 
+export function hasOlderVoter({ voters }: Electors, members: Members): boolean {
+  return voters.some((voter) => isOlderVoter(voter, members));
+}
+
 export function areMostVotersNew({ voters }: Electors, members: Members): boolean {
   return holdsForMajority(voters, (voter) => !isOlderVoter(voter, members));
 }

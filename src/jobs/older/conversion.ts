@@ -7,7 +7,7 @@
 //    queue's keys into the log. It then deletes them.
 
 import type { Entry } from '../../basics/entry.js';
-import { areMostVotersNew, isOlderVoter } from '../../consensus/list/older-voters.js';
+import { areMostVotersNew, hasOlderVoter, isOlderVoter } from '../../consensus/list/older-voters.js';
 import type { RunningVoter } from '../../gossip/peers/latency.js';
 import type { StoreObserver } from '../../ports/store.js';
 import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
@@ -84,7 +84,7 @@ export class Conversion implements StoreObserver, OlderNodes {
     const { voterTable, members } = this.#parts.cluster;
     const { list } = voterTable;
     if (this.#known?.revision === members.revision && this.#known.list === list) return this.#known;
-    const hasOlder = list?.voters.some((voter) => isOlderVoter(voter, members)) === true;
+    const hasOlder = list !== undefined && hasOlderVoter(list, members);
     const isSwitched = !hasOlder || this.#putsNewVotersFirst(list);
     if (!isSwitched && !this.#logs.hasHeads) this.#isSurveyed = false;
     this.#known = { list, revision: members.revision, hasOlder, isSwitched };
