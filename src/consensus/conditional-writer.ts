@@ -18,7 +18,7 @@ import {
 import { isRepeat } from '../wire/request-id.js';
 import { isLive } from '../wire/votes.js';
 import type { Decider } from './deciding/decider.js';
-import type { KeyState } from './deciding/key-state.js';
+import { isSame, type KeyState } from './deciding/key-state.js';
 import {
   CONCLUDE,
   needsVote,
@@ -36,6 +36,8 @@ import type { UnsharedValues } from './memory/unshared-values.js';
 
 const UNSAVED = 'too few voters can write to their data directories; see their logs';
 const DATA_ADVICE = 'if the key is not a lock, hold=false (--no-hold) skips the wait';
+/** A proposal runs again if the value that it has kept is replaced or lost before a majority has it. */
+const MAX_RUNS = 3;
 
 export interface ConditionalOptions {
   /** Returns a value's entity tag. The entry includes its bytes if the version alone isn't unique. */
@@ -54,6 +56,7 @@ export type UpdateFailure =
   | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number; readonly isOneKey?: true }
   | { readonly kind: 'unknown' | 'full' | 'late' };
 
+type Kept = Extract<ProposalResult, { readonly kind: 'kept' }>;
 type Decision = Extract<ProposalResult, { readonly kind: 'changed' | 'kept' }>;
 
 export type UpdateOutcome = Decision | UpdateFailure;
@@ -81,7 +84,7 @@ interface Turn {
  */
 export class ConditionalWriter {
   /** Set once the reader exists, which needs this class too. */
-  reader: Pick<QuorumReader, 'makesLasting'> | undefined;
+  reader: Pick<QuorumReader, 'readIfUnconfirmed'> | undefined;
   readonly #ports: ConditionalPorts;
   readonly #options: ConditionalOptions;
   readonly #parts: ConditionalParts;
@@ -246,22 +249,38 @@ export class ConditionalWriter {
     return { kind: 'undecided', why: `${blockedText(blocked)}; ${BEGIN_ADVICE}`, blockedMs: blocked.seconds * 1000 };
   }
 
-  /** Runs the proposal, and raises the list's TTL limit if the value needs that. */
+  /** Runs the proposal until it has a result that later calls won't contradict. */
   async #vote(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
+    for (let runs = 0; runs < MAX_RUNS; runs++) {
+      const verdict = await this.#run(key, proposal, isLikelyKept);
+      // Only votes change a queue's keys.
+      if (verdict.kind !== 'kept' || !verdict.isPartlyStored || isReservedKey(key)) return verdict;
+      const checked = await this.#checkByRead(key, proposal, verdict);
+      if (checked !== 'outdated') return checked;
+    }
+    return { kind: 'undecided' };
+  }
+
+  /** Runs the proposal, and raises the list's TTL limit if the value needs that. */
+  async #run(key: string, proposal: Proposal, isLikelyKept: boolean): Promise<ProposalResult> {
     const kept = isLikelyKept ? await this.#parts.decider.keepWithoutVote(key, proposal) : undefined;
     let verdict = kept ?? (await this.#inTurn(key, proposal));
     while (verdict.kind === 'too-long' && (await this.#parts.changer.allow(verdict.seconds, isReservedKey(key))))
       verdict = await this.#inTurn(key, proposal);
-    return verdict.kind === 'kept' && verdict.isPartlyStored ? this.#afterWriteBack(key, verdict) : verdict;
+    return verdict;
   }
 
   /**
-   * A failed condition or a refused increment shows the key's state, as a read does. If only one voter had that state,
-   * the next call could miss it. A queue's keys need no write-back, because only votes change them.
+   * A failed condition or a refused increment shows the key's value. If only one voter had that value, the next call could
+   * miss it. A quorum read gives it to a majority, or finds that the key has another value by now.
    */
-  async #afterWriteBack(key: string, kept: Extract<Decision, { readonly kind: 'kept' }>): Promise<ProposalResult> {
-    if (isReservedKey(key) || this.reader === undefined) return kept;
-    return (await this.reader.makesLasting(key, kept.present?.version)) ? kept : { kind: 'undecided' };
+  async #checkByRead(key: string, proposal: Proposal, kept: Kept): Promise<ProposalResult | 'outdated'> {
+    const read = kept.version && (await this.reader?.readIfUnconfirmed({ key, version: kept.version }));
+    if (read === undefined) return kept;
+    if (read.kind === 'unreached' || read.kind === 'overloaded') return { kind: 'undecided' };
+    if (read.kind === 'absent') return kept.present === undefined ? kept : 'outdated';
+    const current = { ...kept, present: read.entry, version: read.entry.version };
+    return isSame(current.version, kept.present?.version) || failsAfter(current, proposal) ? current : 'outdated';
   }
 
   /** Runs proposals for the same key one at a time. */

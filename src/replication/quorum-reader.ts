@@ -113,16 +113,18 @@ export class QuorumReader {
   }
 
   /**
-   * Reads a key that a vote has just looked at, so that a majority of the voters has its newest state. Resolves with
-   * whether later calls will see what the vote saw, or something newer. Never rejects.
-   *
-   * @param seen the version of the value that the vote saw, if it saw one
+   * Reads a key whose newest version may be on a minority of the voters. Returns `undefined` if no read is needed, because
+   * a majority has that version, or reads don't ask the voters. Never rejects.
    */
-  async makesLasting(key: string, seen: Version | undefined): Promise<boolean> {
-    if (!this.#parts.quorums.readsAskVoters) return true;
-    const outcome = await this.read(key);
-    if (outcome.kind !== 'found' && outcome.kind !== 'absent') return false;
-    return seen === undefined || compareVersions(versionIn(outcome) ?? LOWEST, seen) >= 0;
+  async readIfUnconfirmed({ key, version }: KeyVersion): Promise<ReadOutcome | undefined> {
+    const { quorums, peers, voting } = this.#parts;
+    if (!quorums.readsAskVoters) return undefined;
+    const needed = majorityOf(peers.voterTable.list?.voters.length ?? 1);
+    const hasIt = ({ held }: Told): boolean => held !== undefined && compareVersions(held.version, version) === 0;
+    const isOnTooFew = (replies: readonly Told[]): boolean => replies.filter(hasIt).length < needed;
+    // A look is cheaper than a read, because its replies have no values.
+    const replies = await voting.polls.look(key, isOnTooFew);
+    return typeof replies === 'object' && !isOnTooFew(replies) ? undefined : this.read(key);
   }
 
   /** Returns a failure unless this node knows the voters, or knows that there are none. */
