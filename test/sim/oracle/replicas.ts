@@ -268,6 +268,7 @@ function instead(node: SimNode, copy: Copy): string {
 
 /** A mismatch between replicas. Members and transients are reported under different invariants. */
 interface Difference {
+  readonly key: string;
   readonly invariant: InvariantName;
   readonly detail: string;
 }
@@ -339,7 +340,7 @@ function* differencesOf(
     const held = node.core.store.get(key);
     if (isSame(held, expected) || isExcused(node, expected) || (held === undefined && mayHaveExpired)) continue;
     const detail = `for ${key}, ${node.id} has ${textOfEntry(held)} but ${reference.id} has ${textOfEntry(expected)}`;
-    yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, detail };
+    yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, key, detail };
   }
 }
 

@@ -1,3 +1,4 @@
+import { isReservedKey } from '../../../src/basics/reserved-keys.js';
 import type { SimHost } from '../world/host.js';
 import type { Machine } from '../world/links.js';
 import type { RequestInTransit } from '../world/network.js';
@@ -348,6 +349,7 @@ export async function comeToRest(world: World, parts: RestParts, options: AtRest
     messagesPerNodeSecond: (world.network.traffic.messages - messages) / nodeSeconds,
     bytesPerNodeSecond: (world.network.traffic.bytes - bytes) / nodeSeconds,
   };
+  if (areEqual) await letUpkeepArrive(world, ledger);
   for (const invariant of invariants) invariant.rest?.();
   if (areEqual) checkReplicas(world, ledger);
   history.judge(replicas === 'complete');
@@ -376,6 +378,12 @@ async function equalise(world: World, ledger: Ledger, withinMs: number): Promise
     difference = firstDifference(world, ledger);
   }
   return world.elapsedMs - beganMs;
+}
+
+/** Even at rest, a queue writes to its log when it forgets a finished task. Such a write may be on its way. */
+async function letUpkeepArrive(world: World, ledger: Ledger): Promise<void> {
+  const key = firstDifference(world, ledger)?.key;
+  if (key !== undefined && isReservedKey(key)) await world.run(LOOK_MS);
 }
 
 async function quieten(world: World): Promise<number> {
