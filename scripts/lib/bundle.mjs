@@ -4,7 +4,7 @@ import { dirname, join, relative } from 'node:path';
 import { rolldown } from 'rolldown';
 import { licencesOf, packagesIn, sbomOf } from './bundled-packages.mjs';
 import { CLI, ROOT } from './prepare.mjs';
-import { selfContained } from './self-contained.mjs';
+import { ON_DEMAND, selfContained } from './self-contained.mjs';
 import { withoutUnusedCode } from './unused-code.mjs';
 
 const { version: VERSION } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
@@ -34,8 +34,7 @@ export async function bundleNode() {
       program: source('cli', 'program.ts'),
       'process-io': source('cli', 'process-io.ts'),
       node: source('node', 'node.ts'),
-      // Loaded on demand by `cli/text-width.ts`.
-      'string-width': 'string-width',
+      ...Object.fromEntries(ON_DEMAND.map((name) => [name, name])),
     },
     platform: 'node',
     // Some modules are deliberately imported both statically and dynamically.
@@ -50,9 +49,17 @@ export async function bundleNode() {
     exports: 'named',
     chunkFileNames: '[name].js',
     comments: false,
-    // Short local names make the start about 5 % quicker. Line breaks stay, because Node.js prints the whole source line
-    // of an uncaught error.
-    minify: { compress: false, mangle: { toplevel: false, keepNames: true }, codegen: { removeWhitespace: false } },
+    minify: {
+      compress: false,
+      // Short local names make the start about 5 % quicker.
+      mangle: { toplevel: false, keepNames: true },
+      codegen: {
+        // Node.js prints the whole source line of an uncaught error.
+        removeWhitespace: false,
+        // One character beyond Latin-1 makes V8 keep the whole file with two bytes per character.
+        asciiOnly: true,
+      },
+    },
     // If the files' exports share short names, V8 looks them all up slowly, and a call costs up to 10 % more.
     minifyInternalExports: false,
     sourcemap: true,

@@ -7,13 +7,18 @@ import { ROOT } from './prepare.mjs';
 
 const SOURCE = join(ROOT, 'src');
 
+/**
+ * Packages that the source loads with `createRequire` when it first needs them. Each gets a file of its own, so that
+ * a start doesn't have to parse it.
+ */
+export const ON_DEMAND = ['string-width', 'pino-pretty'];
+
 export function selfContained(version) {
   const constant = (name, value) => `export const ${name} = ${JSON.stringify(value)};`;
   return {
     name: 'self-contained',
-    // V8 checks this package's Unicode patterns as soon as it parses them, so they stay in a file of their own.
     resolveId(id, importer) {
-      if (id === 'string-width' && importer?.startsWith(SOURCE)) return { id: './string-width.js', external: true };
+      if (ON_DEMAND.includes(id) && importer?.startsWith(SOURCE)) return { id: `./${id}.js`, external: true };
     },
     // Replaces the modules that need other files.
     load(id) {

@@ -13,6 +13,11 @@ const REPLACEMENTS = {
   '@modelcontextprotocol/server/dist/shimsNode.mjs': `
     export { default as process } from 'node:process';
     export const DefaultJsonSchemaValidator = undefined;`,
+  // We use no summaries, default metrics or push gateway. They bring three more packages.
+  'prom-client/index.js': `
+    exports.Registry = require('./lib/registry');
+    exports.Counter = require('./lib/counter');
+    exports.Gauge = require('./lib/gauge');`,
   // We only use undici's dispatchers: no fetch, WebSocket, cache or mocks.
   'undici/index.js': `
     Object.assign(require('./lib/dispatcher/dispatcher').prototype, require('./lib/api'));
