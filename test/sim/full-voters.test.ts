@@ -14,23 +14,51 @@ async function startUnequal(size: number, smallCount = Math.floor(size / 2) + 1)
   return { site, nodes, large: nodes.at(-1) };
 }
 
+const changeOn = (site: Site, node, bytes: Buffer) =>
+  site.result(node.core.cluster.calls.writeIf('k', bytes, 60, { isData: true, sparesLock: true }));
+
+async function expectEverywhere(site: Site, nodes, text: string) {
+  for (const node of nodes) {
+    const { entry } = await site.result(node.readOnQuorum('k'));
+    expect(Buffer.from(entry.bytes).toString()).toBe(text);
+  }
+}
+
 test.each([3, 4, 5])(
   'a change that most of %i voters have no room for is refused, and its key goes on',
   async (size) => {
     const { site, nodes, large } = await startUnequal(size);
-    const change = (node, bytes: Buffer) =>
-      site.result(node.core.cluster.calls.writeIf('k', bytes, 60, { isData: true, sparesLock: true }));
-    expect(await change(large, Buffer.from('old'))).toMatchObject({ kind: 'written' });
+    expect(await changeOn(site, large, Buffer.from('old'))).toMatchObject({ kind: 'written' });
 
-    expect(await change(large, Buffer.alloc(50_000))).toEqual({ kind: 'full' });
+    expect(await changeOn(site, large, Buffer.alloc(50_000))).toEqual({ kind: 'full' });
 
-    for (const node of nodes) {
-      const { entry } = await site.result(node.readOnQuorum('k'));
-      expect(Buffer.from(entry.bytes).toString()).toBe('old');
-    }
-    expect(await change(large, Buffer.from('new'))).toMatchObject({ kind: 'written' });
+    await expectEverywhere(site, nodes, 'old');
+    expect(await changeOn(site, large, Buffer.from('new'))).toMatchObject({ kind: 'written' });
   },
 );
+
+test.each([2, 4, 6])('a change that half of %i voters have no room for is refused on every node', async (size) => {
+  const { site, nodes, large } = await startUnequal(size, size / 2);
+  expect(await changeOn(site, large, Buffer.from('old'))).toMatchObject({ kind: 'written' });
+
+  for (const node of nodes) {
+    expect(await changeOn(site, node, Buffer.alloc(50_000))).toEqual({ kind: 'full' });
+    await expectEverywhere(site, nodes, 'old');
+  }
+  expect(await changeOn(site, large, Buffer.from('new'))).toMatchObject({ kind: 'written' });
+  await expectEverywhere(site, nodes, 'new');
+});
+
+test.each([2, 4, 6])('racing changes that half of %i voters have no room for leave the old value', async (size) => {
+  const { site, nodes, large } = await startUnequal(size, size / 2);
+  await site.result(large.put('k', Buffer.from('old'), 60));
+
+  const condition = { isData: true, sparesLock: true };
+  const changes = nodes.map((node) => node.core.cluster.calls.writeIf('k', Buffer.alloc(50_000), 60, condition));
+
+  expect(await site.result(Promise.all(changes))).toEqual(nodes.map(() => ({ kind: 'full' })));
+  await expectEverywhere(site, nodes, 'old');
+});
 
 test.each([3, 5])('a write that most of %i voters have no room for can be read', async (size) => {
   const { site, nodes, large } = await startUnequal(size);

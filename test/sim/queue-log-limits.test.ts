@@ -103,6 +103,20 @@ test('a call on full nodes does not wait for a copy of the whole log', async () 
   }
 });
 
+test.each([2, 4])('a queue that fills half of %i voters refuses more tasks, and drains', async (size) => {
+  const { voters, run, finish, listed } = await setUp(size, (at) => ({ maxStorageBytes: (at % 2 ? 1 : 8) * MIB }));
+  const large = voters.find(({ core }) => core.store.maxBytes > MIB);
+  const add = () => run(generating({ data: Buffer.alloc(50_000) }), large);
+  let added = 0;
+  let outcome = await add();
+  for (; outcome.kind === 'added'; outcome = await add()) added++;
+
+  expect(outcome).toEqual({ kind: 'full' });
+  expect(await run(STATS, large)).toMatchObject({ waiting: added });
+  for (let i = 0; i < added; i++) await finish(large);
+  expect(await listed(large)).toEqual([]);
+});
+
 test('a lone node runs other work while it cleans a long log', async () => {
   const { site, world, nodes, run, finish } = await setUp(1);
   for (let i = 0; i < 50; i++) await run(generating({ data: Buffer.alloc(60_000), delayMs: 3_000_000 }));

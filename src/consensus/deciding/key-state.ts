@@ -1,4 +1,5 @@
-import { compareVersions, isDeletion, type Version } from '../../basics/version.js';
+import { overlapOf } from '../../basics/majority.js';
+import { compareReadings, compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import {
   type Decided,
   INHERITED_MARK,
@@ -56,6 +57,27 @@ export function stateOf(told: readonly Told[]): KeyState {
     isPartlyStored: isOverwritten && !told.every(({ held }) => isSame(stored.version, held?.version)),
     isUnsettled: newest !== undefined && mayYieldToLock(told, newest.version),
   };
+}
+
+/**
+ * Returns the key's state as if this value had never been proposed, or `undefined` if that might undo a decision.
+ *
+ * If half of the voters have accepted nothing since the value's ballot, neither it nor anything later is decided. That
+ * half may lack values from earlier lists, so the other answers must lead back to the state that the value replaces.
+ *
+ * @param value must have been proposed under the list of these voters
+ */
+export function stateBefore(value: Decided, told: readonly Told[], voterCount: number): KeyState | undefined {
+  const isEarlier = ({ accepted }: Told): boolean => !accepted || compareReadings(accepted, value.version) < 0;
+  if (told.filter(isEarlier).length < overlapOf(voterCount)) return undefined;
+  const state = stateOf(told.map((each) => (isEarlier(each) ? each : withoutVote(each))));
+  const [replaced] = value.former;
+  if (replaced === undefined) return state.decided === undefined ? state : undefined;
+  return isSame(replaced, state.decided?.version) || isSame(replaced, state.newest?.version) ? state : undefined;
+}
+
+function withoutVote({ accepted, decided, isDecided, ...rest }: Told): Told {
+  return rest;
 }
 
 /** Whether the highest vote is a live lock, and a plain write has taken its place in a store. */

@@ -95,6 +95,7 @@ export class ProposalState {
   /** The success that `lookForOwn` has found. The key's history may soon lose it. */
   #found: ProposalResult | undefined;
   #isBusy = false;
+  readonly #firstList: VoterList | undefined;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
     this.ports = ports;
@@ -102,6 +103,7 @@ export class ProposalState {
     this.polls = polls;
     this.key = key;
     this.proposal = proposal;
+    this.#firstList = polls.list;
     this.ownValues = new OwnValues(ports.clock);
     this.lessons = {
       above: undefined,
@@ -127,6 +129,11 @@ export class ProposalState {
   /** Whether the last poll failed because the voters had no memory for the key's register. */
   get isBusy(): boolean {
     return this.#isBusy;
+  }
+
+  /** Whether all attempts so far have asked the current list. */
+  get hasSameList(): boolean {
+    return this.polls.list === this.#firstList;
   }
 
   get voterCount(): number {
