@@ -289,6 +289,12 @@ export function checkReplicas(world: World, ledger: Ledger): void {
   if (difference !== undefined) world.violated(difference.invariant, difference.detail);
 }
 
+/** Whether `checkReplicas` would fail, but only for the keys of queues. */
+export function differOnlyInQueues(world: World, ledger: Ledger): boolean {
+  const found = [...differences(world, ledger, hasLimit)];
+  return found.length > 0 && found.every(({ key }) => isReservedKey(key));
+}
+
 /**
  * Returns the first difference between replicas, or `undefined` if there is none. Members are compared first. Values on
  * transients count too, because transients refill members that lost their data. A node may lack a value only if that

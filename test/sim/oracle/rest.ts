@@ -1,4 +1,3 @@
-import { isReservedKey } from '../../../src/basics/reserved-keys.js';
 import type { SimHost } from '../world/host.js';
 import type { Machine } from '../world/links.js';
 import type { RequestInTransit } from '../world/network.js';
@@ -9,7 +8,7 @@ import type { ClientsSeeOneOrder } from './history.js';
 import { INVARIANTS, type Invariant } from './invariant.js';
 import type { Cast, Ledger } from './ledger.js';
 import { checkReconciled } from './reconciled.js';
-import { checkReplicas, firstDifference } from './replicas.js';
+import { checkReplicas, differOnlyInQueues, firstDifference } from './replicas.js';
 import type { Reattachment } from './tree.js';
 
 /** The settings that determine how long member tables take to converge. */
@@ -349,7 +348,8 @@ export async function comeToRest(world: World, parts: RestParts, options: AtRest
     messagesPerNodeSecond: (world.network.traffic.messages - messages) / nodeSeconds,
     bytesPerNodeSecond: (world.network.traffic.bytes - bytes) / nodeSeconds,
   };
-  if (areEqual) await letUpkeepArrive(world, ledger);
+  // Even at rest, a queue writes to its log when it forgets a finished task. Such a write may be on its way.
+  if (areEqual && differOnlyInQueues(world, ledger)) await world.run(LOOK_MS);
   for (const invariant of invariants) invariant.rest?.();
   if (areEqual) checkReplicas(world, ledger);
   history.judge(replicas === 'complete');
@@ -378,12 +378,6 @@ async function equalise(world: World, ledger: Ledger, withinMs: number): Promise
     difference = firstDifference(world, ledger);
   }
   return world.elapsedMs - beganMs;
-}
-
-/** Even at rest, a queue writes to its log when it forgets a finished task. Such a write may be on its way. */
-async function letUpkeepArrive(world: World, ledger: Ledger): Promise<void> {
-  const key = firstDifference(world, ledger)?.key;
-  if (key !== undefined && isReservedKey(key)) await world.run(LOOK_MS);
 }
 
 async function quieten(world: World): Promise<number> {
