@@ -243,6 +243,23 @@ class Outages(unittest.TestCase):
             is_back.set()
             self.assertTrue(released.wait(60))
 
+    @mock.patch("repram._deadlines._WINDOW", 600)
+    def test_a_take_that_gives_up_does_not_wait_for_its_deadline(self):
+        mark = {"X-REPRAM-Cut-Off": "true"}
+        over = threading.Event()
+
+        def respond(*_):
+            over.wait()
+            return 503, mark, ""
+
+        cut_off = stand_in(respond, lambda: (200, mark, "{}"))
+        with ThreadPoolExecutor() as threads, served(cut_off) as url, connect(url, timeout=600) as client:
+            try:
+                error = threads.submit(client.queue("q").take, wait=0.01).exception(30)
+            finally:
+                over.set()
+        self.assertIsInstance(error, repram.OutcomeUnknown)
+
     def test_the_repeats_of_a_take_in_doubt_share_one_timeout(self):
         ends = []
         run = repram._retries.Retries.run

@@ -28,7 +28,7 @@ from ._errors import (
 )
 from ._failures import unreachable
 from ._identities import Identities
-from ._io import POLL, Limits
+from ._io import POLL, TICK, Limits
 from ._liveness import Livenesses, Unresponsive
 from ._members import Members
 from ._request import Answer, Attempt, Call, with_parameter
@@ -377,15 +377,18 @@ class Retries:
     async def _wait_out(self, url: str, attempt: Attempt) -> None:
         """Waits until an unanswered request can no longer take effect, unless the caller cancels first."""
         deadline = attempt.deadline
-        stop = self._call.limits.stop
+        limits = self._call.limits
         if deadline is None or self._call.is_guarded:
             return
         # Other calls shouldn't meet the same fault while this one waits.
-        if now() + POLL < deadline.end and not stop.is_set():
+        if now() + POLL < deadline.end and not limits.stop.is_set():
             self._nodes.avoid(url)
-        await attempt.pause(deadline.end - now())
-        if now() >= deadline.end or not stop.is_set():
-            self._nodes.deadlines.waited_out(deadline)
+        while (left := deadline.end - now()) > 0:
+            # A take that has given up must end on time. Its release goes to the same node, and stops it there.
+            if limits.stop.is_set() or (self._call.is_take and limits.has_given_up()):
+                return
+            await attempt.pause(min(left, TICK))
+        self._nodes.deadlines.waited_out(deadline)
 
     def _summary(self) -> ClientError:
         """Returns the error for a call that has run out of nodes or time."""
