@@ -200,6 +200,29 @@ test('a replaced node that has stood in for its dead target stays when the targe
   expect(live()).toBe('a,b,c,d');
 });
 
+test('a single node keeps its values if its target dies for good at the cutover', async () => {
+  world = new World(7);
+  seats = new Map();
+  const source = start('a');
+  await world.run(5 * SECOND_MS);
+  start('b', [source.address]);
+  await world.run(5 * SECOND_MS);
+  world.clients.put(source, 'default/k', 3600, 100);
+  seats.get('a').reached = (point) => {
+    if (point === 'source after checkpoint Cutover') world.after(0, () => world.kill(nodeOf('b')));
+  };
+  await begin('a', 'b');
+  await world.run(11 * MINUTE_MS);
+
+  expect(source.core.state.now.successor).toBeDefined();
+  expect(source.process.hasEnded).toBe(false);
+  expect(source.core.store.get('default/k')).toBeDefined();
+
+  start('b');
+  expect(await world.runUntil(() => source.process.hasEnded, MINUTE_MS)).toBe(true);
+  expect(nodeOf('b').core.store.get('default/k')).toBeDefined();
+});
+
 test('the source takes its role back if the target never returns', async () => {
   const point = 'after effect LeadershipTransfer';
   seats.get('d').reached = (reached) => {

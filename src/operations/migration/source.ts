@@ -127,13 +127,12 @@ export class MigrationSource {
 
   /**
    * Delays the shutdown while the other voters need this node's vote, because nobody restarts a replaced node. If they have
-   * lost their majority, it may also have the only copy of the values.
+   * lost their majority, it may also have the only copy of the values, so the wait has no limit.
    */
   async #stopOnceSpare(): Promise<void> {
-    const { cluster, clock, log, memory, stop, abortAfterMs } = this.#parts;
-    const endMs = clock.monotonicMs() + abortAfterMs;
+    const { cluster, clock, log, memory, stop } = this.#parts;
     const { signal } = new AbortController();
-    for (let attempts = 0; !cluster.state.now.isDraining && clock.monotonicMs() < endMs; attempts++) {
+    for (let attempts = 0; !cluster.state.now.isDraining; attempts++) {
       if (await cluster.listChanger.giveUpVote(signal, () => cluster.state.now.majority === 'held')) break;
       if (attempts === 0)
         log.warn('this node was replaced, but keeps running until the other voters can do without it');
