@@ -257,6 +257,8 @@ interface Replies {
     readonly list?: VoterList;
     readonly waitMs?: number;
     readonly cover?: Cover;
+    /** Set beside a result `full`, if the voter has learned the decisions of all earlier lists. */
+    readonly hasLearned?: true;
   } & Admission;
   readonly change: { readonly outcome: ChangeOutcome };
   /** `entry` is what the call wrote, and `entries` what a batch wrote. Without `outcome`, the sender asks again. */

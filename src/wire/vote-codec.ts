@@ -267,6 +267,7 @@ export const VOTE_TABLES: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     reply: table({
       cover,
       mayLack,
+      hasLearned: flag('learned'),
       pauseMs: optional('pause', readCount),
       results: ifHas('data', results),
       list,

@@ -203,7 +203,13 @@ describe('replica channel', () => {
     list: { items: page.map(() => ({ key, bytes: 1, version, gone: true, keptMs: 1 })), cursor: key },
     fetch: { entries, pauseMs: 1 },
     pull: { entries, cursor: key, longer: true },
-    vote: { results: [{ kind: 'told', ...row }], list, cover: 'whole', mayLack: true, ...numbers('waitMs pauseMs') },
+    vote: {
+      results: [{ kind: 'told', ...row }],
+      list,
+      cover: 'whole',
+      ...flags('mayLack hasLearned'),
+      ...numbers('waitMs pauseMs'),
+    },
     change: { outcome: complete({ kind: 'written', entry, ...flags('isNew isReplay') }) },
     voters: {
       ...roll,

@@ -60,6 +60,22 @@ test.each([2, 4, 6])('racing changes that half of %i voters have no room for lea
   await expectEverywhere(site, nodes, 'old');
 });
 
+test('a refused change stays refused after a long absence of the only voter that had room for it', async () => {
+  const { site, nodes, large } = await startUnequal(3);
+  const [small] = nodes;
+  await site.result(small.put('filler', Buffer.alloc(15_000), 3600));
+  const change = small.core.cluster.calls.writeIf('k', Buffer.alloc(8000), 3600, { ifNoneMatch: '*' });
+  expect(await site.result(change)).toEqual({ kind: 'full' });
+
+  site.cut([3]);
+  await site.result(small.put('filler', Buffer.alloc(1), 3600));
+  await site.run(100);
+  site.heal();
+  await site.run(30);
+
+  for (const node of [large, small]) expect((await site.result(node.readOnQuorum('k'))).entry).toBeUndefined();
+});
+
 test.each([3, 5])('a write that most of %i voters have no room for can be read', async (size) => {
   const { site, nodes, large } = await startUnequal(size);
   await site.result(large.put('k', Buffer.alloc(50_000), 60));

@@ -132,8 +132,15 @@ export class Acceptor {
     const reply: ReplicaReply<'vote'> =
       waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
     const paused = pauseMs > 0 ? { ...reply, pauseMs } : reply;
-    return this.hasMissedWrites ? { ...paused, mayLack: true } : paused;
+    const admitted = this.hasMissedWrites ? ({ ...paused, mayLack: true } as const) : paused;
+    const isFull = results.some(({ kind }) => kind === 'full');
+    return isFull && this.hasLearned ? { ...admitted, hasLearned: true } : admitted;
   };
+
+  /** Whether this voter itself has learned the decisions of all earlier lists. */
+  get hasLearned(): boolean {
+    return this.#voter.rightToVote.hasAllDecisions;
+  }
 
   /** Whether this voter may have had no room for a write that an earlier read has returned. */
   get hasMissedWrites(): boolean {

@@ -44,7 +44,6 @@ import {
   type KeyState,
   lacksBytes,
   lineageOf,
-  stateBefore,
   stateOf,
 } from './key-state.js';
 import { inheriting, nextDeletion, nextValue, type Position } from './next-value.js';
@@ -81,7 +80,7 @@ export async function attempt(state: ProposalState): Promise<Outcome> {
   const { list } = polls;
   const askedMs = ports.clock.nowMs();
   const prepare = prepareStep(state, ballot);
-  const asking = polls.ask(prepare, { isData: lessons.passesBlocks, first: lessons.withoutValue });
+  const asking = polls.ask(prepare, { isData: lessons.passesBlocks, fullVoters: lessons.fullVoters });
   const answer = state.heard(await asking, list);
   if ((answer.kind === 'full' || answer.kind === 'unsaved') && !state.mayTakeEffect) return { kind: answer.kind };
   if (answer.kind === 'waiting' && !state.mayTakeEffect) return answer;
@@ -152,25 +151,11 @@ class SecondRound {
   }
 
   #choosePhase(): Phase {
-    const found = this.#withTrueExpiry(this.#withoutOversized(stateOf(this.#promises.told)));
+    const found = this.#withTrueExpiry(stateOf(this.#promises.told));
     if (hasReplacedLock(found, this.#clock.nowMs()))
       return this.#state.polls.countsLocks ? this.#phaseByCount() : { name: 'restoring', found };
     const lost = this.#lostIn(found);
     return lost === undefined ? this.#phaseFor(found) : this.#phaseWithoutBytes(lost);
-  }
-
-  /**
-   * Takes back this proposal's value if half of the voters have no room for it. Every majority would show it, so the
-   * key would be blocked by a vote that can't be finished.
-   */
-  #withoutOversized(found: KeyState): KeyState {
-    const { lessons, ownValues, hasSameList, voterCount } = this.#state;
-    if (lessons.withoutValue === undefined || !hasSameList) return found;
-    const fate = ownValues.fateIn(found);
-    const before = fate.kind === 'won' ? stateBefore(fate.own.decided, this.#promises.told, voterCount) : undefined;
-    if (before === undefined) return found;
-    lessons.obstacle ??= { kind: 'full' };
-    return before;
   }
 
   /**

@@ -80,8 +80,9 @@ export class Decider {
     if (clock.isPast(proposal.untilMs)) return { kind: 'late' };
     const state = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
+    const { list } = this.#polls;
     let shortcut = isLikelyKept ? this.keepWithoutVote(key, proposal) : offer(state);
-    for (let attempts = 0; !proposal.endsWithList || state.hasSameList; attempts++) {
+    for (let attempts = 0; !proposal.endsWithList || this.#polls.list === list; attempts++) {
       const startMs = clock.monotonicMs();
       const verdict = (shortcut && (await shortcut)) ?? (await attempt(state));
       if (typeof verdict === 'object') return this.#told(state, verdict);

@@ -1,5 +1,4 @@
-import { overlapOf } from '../../basics/majority.js';
-import { compareReadings, compareVersions, isDeletion, type Version } from '../../basics/version.js';
+import { compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import {
   type Decided,
   INHERITED_MARK,
@@ -60,24 +59,15 @@ export function stateOf(told: readonly Told[]): KeyState {
 }
 
 /**
- * Returns the key's state as if this value had never been proposed, or `undefined` if that might undo a decision.
- *
- * If half of the voters have accepted nothing since the value's ballot, neither it nor anything later is decided. That
- * half may lack values from earlier lists, so the other answers must lead back to the state that the value replaces.
- *
- * @param value must have been proposed under the list of these voters
+ * Hides the votes for undecided values that a half of the voters lacks. Half of a list overlaps every majority, so its
+ * own votes show every decision. The other answers still give their stored values and their fences.
  */
-export function stateBefore(value: Decided, told: readonly Told[], voterCount: number): KeyState | undefined {
-  const isEarlier = ({ accepted }: Told): boolean => !accepted || compareReadings(accepted, value.version) < 0;
-  if (told.filter(isEarlier).length < overlapOf(voterCount)) return undefined;
-  const state = stateOf(told.map((each) => (isEarlier(each) ? each : withoutVote(each))));
-  const [replaced] = value.former;
-  if (replaced === undefined) return state.decided === undefined ? state : undefined;
-  return isSame(replaced, state.decided?.version) || isSame(replaced, state.newest?.version) ? state : undefined;
-}
-
-function withoutVote({ accepted, decided, isDecided, ...rest }: Told): Told {
-  return rest;
+export function judgedByHalf(told: readonly Told[], half: readonly Told[]): readonly Told[] {
+  return told.map((each) => {
+    const { accepted, decided, ...withoutVote } = each;
+    if (decided === undefined || each.isDecided) return each;
+    return half.some((known) => isSame(decided.version, known.decided?.version)) ? each : withoutVote;
+  });
 }
 
 /** Whether the highest vote is a live lock, and a plain write has taken its place in a store. */

@@ -24,6 +24,10 @@ export class OwnLink implements VoterLink {
     return this.#adopter.acceptor.hasMissedWrites;
   }
 
+  get hasLearned(): boolean {
+    return this.#adopter.acceptor.hasLearned;
+  }
+
   get pauseMs(): number {
     return this.#adopter.acceptor.pauseMs;
   }

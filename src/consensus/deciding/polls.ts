@@ -1,5 +1,5 @@
 import { NO_BYTES } from '../../basics/entry.js';
-import { majorityOf } from '../../basics/majority.js';
+import { majorityOf, overlapOf } from '../../basics/majority.js';
 import { compareVersions } from '../../basics/version.js';
 import { isAvailable } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
@@ -10,7 +10,7 @@ import { type Cover, electorsOf, haveAllValues, isIn, type Voter, type VoterList
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
 import { lookAt, withBytes } from '../../wire/votes.js';
 import { standingOfLock } from './counted-locks.js';
-import { hasReplacedLock, lacksBytes, stateOf } from './key-state.js';
+import { hasReplacedLock, judgedByHalf, lacksBytes, stateOf } from './key-state.js';
 import { OwnLink } from './own-link.js';
 import { type Asking, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
@@ -25,7 +25,7 @@ const SAME_WAIT_MS = 1000;
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
  * - `refused`: a voter has promised a higher ballot, or wants a later attempt. `isBusy` is set if the poll failed only
  *   because voters have used up their budget for registers.
- * - `full`: too many voters have no room for the value. `withoutValue` has those, and then the voters that haven't answered.
+ * - `full`: too many voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
  *   `isOneKey` is set if they vote on other keys. `isMinority` is set if the other voters could decide without them.
@@ -37,8 +37,16 @@ export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
   | { readonly kind: 'refused'; readonly promised: Ballot; readonly isBusy?: true }
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
-  | { readonly kind: 'full'; readonly withoutValue: readonly VoterLink[] }
+  | { readonly kind: 'full'; readonly voters: FullVoters }
   | { readonly kind: 'unsaved' | 'lacking' | 'silent' | 'none' };
+
+/** The voters that lack a value for which too few had room. */
+export interface FullVoters {
+  /** Those that have refused it, and then those that haven't answered. */
+  readonly withoutValue: readonly VoterLink[];
+  /** Those that have refused it, if they are half of the list, and one of them knows the decisions of earlier lists. */
+  readonly half: readonly VoterLink[] | undefined;
+}
 
 /** `void` means that the offer can never be decided. After any other failure, it still may be. */
 export type OfferOutcome = PollOutcome | { readonly kind: 'void' };
@@ -54,13 +62,15 @@ interface PollRules {
   readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
   /** Like `wantsMore`, but the poll doesn't wait for silent voters. Both only see replies that include every value. */
   readonly prefersMore?: ((told: readonly Told[]) => boolean) | undefined;
+  /** If all these voters answer, the outcome hides the values that they lack. See `judgedByHalf`. */
+  readonly half?: FullVoters['half'];
 }
 
 interface AskOptions extends Pick<PollRules, 'prefersMore'> {
   /** Whether the answers of blocked voters count. They know every value, but may lack a claim. */
   readonly isData?: boolean;
-  /** The voters to ask before the others. */
-  readonly first?: readonly VoterLink[] | undefined;
+  /** These voters are asked first, so that the answers needn't show the value that they lack. */
+  readonly fullVoters?: FullVoters | undefined;
 }
 
 /** Counts the votes for one step. For each voter that fails, it asks another. */
@@ -79,11 +89,14 @@ class Poll implements Asking {
   readonly #told: Told[] = [];
   /** The cover of each voter in `#told`. */
   readonly #covers: (Cover | undefined)[] = [];
+  /** The replies in `#told` that come from the rules' `half`. */
+  readonly #toldByHalf: Told[] = [];
   /** How many voters in `#told` have missed no write. */
   #complete = 0;
   #declined = 0;
   #promised: Ballot | undefined;
   readonly #fullVoters: VoterLink[] = [];
+  #hasFullVoterLearned = false;
   #refusals = 0;
   /** Number of voters that have refused because they have no memory for the key's register. */
   #busy = 0;
@@ -211,7 +224,7 @@ class Poll implements Asking {
     if (result.kind === 'told') this.#addTold(link, result);
     if (result.kind === 'accepted') this.holders.push(link);
     if (result.kind === 'declined') this.#declined++;
-    if (result.kind === 'full') this.#fullVoters.push(link);
+    if (result.kind === 'full') this.#addFull(link);
     if (result.kind === 'unsaved') this.#able--;
     if (result.kind === 'refused') this.#addRefusal(link, result.promised);
   }
@@ -223,10 +236,16 @@ class Poll implements Asking {
     if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
 
-  #addTold({ cover, hasMissedWrites }: VoterLink, told: Told): void {
-    if (!hasMissedWrites) this.#complete++;
+  #addFull(link: VoterLink): void {
+    this.#fullVoters.push(link);
+    this.#hasFullVoterLearned ||= link.hasLearned;
+  }
+
+  #addTold(link: VoterLink, told: Told): void {
+    if (!link.hasMissedWrites) this.#complete++;
+    if (this.#rules.half?.includes(link)) this.#toldByHalf.push(told);
     this.#told.push(told);
-    this.#covers.push(cover);
+    this.#covers.push(link.cover);
   }
 
   #addWaiting(link: VoterLink, keyWaitMs: number): void {
@@ -237,15 +256,23 @@ class Poll implements Asking {
   }
 
   get #outcome(): PollOutcome {
-    return this.#mayMissValue ? this.#failure : { kind: 'majority', told: this.#told, holders: this.holders };
+    if (this.#mayMissValue) return this.#failure;
+    const hasHalf = this.#toldByHalf.length === this.#rules.half?.length;
+    const told = hasHalf ? judgedByHalf(this.#told, this.#toldByHalf) : this.#told;
+    return { kind: 'majority', told, holders: this.holders };
+  }
+
+  get #full(): PollOutcome {
+    const withoutValue = [...this.#fullVoters, ...this.#unanswered];
+    const isHalf = this.#hasFullVoterLearned && this.#fullVoters.length >= overlapOf(this.#links.length);
+    return { kind: 'full', voters: { withoutValue, half: isHalf ? this.#fullVoters : undefined } };
   }
 
   get #failure(): PollOutcome {
     if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined)
       return { kind: 'refused', promised: this.#promised, ...(this.#isBusy && { isBusy: true }) };
-    if (this.#waiting === 0 && this.#fullVoters.length > 0)
-      return { kind: 'full', withoutValue: [...this.#fullVoters, ...this.#unanswered] };
+    if (this.#waiting === 0 && this.#fullVoters.length > 0) return this.#full;
     if (this.#waiting === 0) return { kind: this.#mayMissValue ? 'lacking' : 'silent' };
     return {
       kind: 'waiting',
@@ -305,13 +332,14 @@ export class Polls {
   }
 
   /** Asks only a majority of the voters, unless one of them is slow to answer. Never rejects. */
-  ask(step: VoteStep, { isData = false, prefersMore, first }: AskOptions = {}): Promise<PollOutcome> {
+  ask(step: VoteStep, { isData = false, prefersMore, fullVoters }: AskOptions = {}): Promise<PollOutcome> {
     const { list, mayUseList } = this.#adopter;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     const needed = majorityOf(list.voters.length);
     const wantsMore = (told: readonly Told[]): boolean => this.#wantsMore(step, told, needed);
-    const rules = { needed, isData, wantsMore, prefersMore };
+    const rules = { needed, isData, wantsMore, prefersMore, half: fullVoters?.half };
     const usual = this.#askingOrder(list);
+    const first = fullVoters?.withoutValue;
     const order = first ? [...new Set([...first.filter((link) => usual.includes(link)), ...usual])] : usual;
     return new Promise((resolve) => this.#poll(step, order, rules, resolve));
   }

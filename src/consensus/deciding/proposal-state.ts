@@ -36,7 +36,7 @@ import type { Registers } from '../memory/registers.js';
 import { hasReplacedLock, stateOf } from './key-state.js';
 import { nextDeletion, nextValue } from './next-value.js';
 import { type OwnValue, OwnValues } from './own-values.js';
-import type { PollOutcome, Polls } from './polls.js';
+import type { FullVoters, PollOutcome, Polls } from './polls.js';
 import type { Present, Proposal, ProposalResult, ProposedValue, WonVote } from './proposal.js';
 import type { Receipts } from './receipts.js';
 import type { VoterLink } from './voter-links.js';
@@ -65,11 +65,8 @@ interface Lessons {
   needsValue: boolean;
   /** Whether the answers of blocked voters count. */
   passesBlocks: boolean;
-  /**
-   * The voters that lack a value for which too few had room. They are asked for promises first. If they are a majority,
-   * their answers don't show that value, so the next attempt needn't finish a vote that can never succeed.
-   */
-  withoutValue: readonly VoterLink[] | undefined;
+  /** Set if too few voters had room for a value. The next attempt then needn't finish a vote that can never succeed. */
+  fullVoters: FullVoters | undefined;
   /** See `Proposal.lockSeconds`. */
   lockSeconds: number | undefined;
   /** The value that expired during an earlier attempt. */
@@ -95,7 +92,6 @@ export class ProposalState {
   /** The success that `lookForOwn` has found. The key's history may soon lose it. */
   #found: ProposalResult | undefined;
   #isBusy = false;
-  readonly #firstList: VoterList | undefined;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
     this.ports = ports;
@@ -103,13 +99,12 @@ export class ProposalState {
     this.polls = polls;
     this.key = key;
     this.proposal = proposal;
-    this.#firstList = polls.list;
     this.ownValues = new OwnValues(ports.clock);
     this.lessons = {
       above: undefined,
       needsValue: proposal.isSmall === true,
       passesBlocks: proposal.isData === true,
-      withoutValue: undefined,
+      fullVoters: undefined,
       lockSeconds: proposal.lockSeconds,
       expired: undefined,
       obstacle: undefined,
@@ -129,11 +124,6 @@ export class ProposalState {
   /** Whether the last poll failed because the voters had no memory for the key's register. */
   get isBusy(): boolean {
     return this.#isBusy;
-  }
-
-  /** Whether all attempts so far have asked the current list. */
-  get hasSameList(): boolean {
-    return this.polls.list === this.#firstList;
   }
 
   get voterCount(): number {
@@ -237,7 +227,7 @@ export class ProposalState {
    */
   heard(outcome: PollOutcome, list: VoterList | undefined): PollOutcome {
     if (outcome.kind === 'refused') this.lessons.above = outcome.promised;
-    if (outcome.kind === 'full') this.lessons.withoutValue = outcome.withoutValue;
+    if (outcome.kind === 'full') this.lessons.fullVoters = outcome.voters;
     this.#isBusy = outcome.kind === 'refused' && outcome.isBusy === true;
     return outcome.kind === 'majority' && !this.isMajority(outcome, list) ? { kind: 'silent' } : outcome;
   }

@@ -33,7 +33,7 @@ export interface VotersView {
   readonly lapses: number;
   readonly acceptor: Pick<
     Acceptor,
-    'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit' | 'pauseMs' | 'hasMissedWrites'
+    'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit' | 'pauseMs' | 'hasMissedWrites' | 'hasLearned'
   >;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>, timeoutMs: number): Promise<ReplicaAnswer<'vote'> | undefined>;
@@ -65,6 +65,8 @@ export interface VoterLink {
   readonly cover: Cover | undefined;
   /** See `Acceptor.hasMissedWrites`. As of the voter's last reply. */
   readonly hasMissedWrites: boolean;
+  /** See `Acceptor.hasLearned`. Only valid for a reply that says `full`. */
+  readonly hasLearned: boolean;
   /** The pause that the voter has recently asked for. See `RegisterBudget.pauseMs`. */
   readonly pauseMs: number;
   /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
@@ -80,6 +82,7 @@ export class RemoteLink implements VoterLink {
   waitMs = 0;
   cover: Cover | undefined;
   hasMissedWrites = false;
+  hasLearned = false;
   readonly #clock: ClusterClock;
   readonly #adopter: VotersView;
   readonly #list: VoterList;
@@ -206,6 +209,7 @@ export class RemoteLink implements VoterLink {
     this.waitMs = answer?.waitMs ?? 0;
     this.cover = answer?.cover;
     this.hasMissedWrites = answer?.mayLack === true;
+    this.hasLearned = answer?.hasLearned === true;
     if (answer === undefined) {
       this.markSilent();
       this.#adopter.doubted();

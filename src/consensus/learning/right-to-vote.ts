@@ -98,9 +98,14 @@ export class RightToVote {
     return this.#peers.state.now.isVoter && this.waitMs === 0;
   }
 
-  /** Whether this voter itself has learned the decisions of all earlier lists, and has its share of their values. */
+  /** Whether this voter itself has learned the decisions of all earlier lists. */
+  get hasAllDecisions(): boolean {
+    return this.#term?.scope === 'all';
+  }
+
+  /** Whether it also has its share of their values. */
   get knowsAll(): boolean {
-    return this.#term?.scope === 'all' && this.#term.cover !== undefined && this.cover !== 'lacking';
+    return this.hasAllDecisions && this.#term?.cover !== undefined && this.cover !== 'lacking';
   }
 
   /** Whether this process is a new voter that hasn't copied the previous voters' fences yet. */

@@ -72,7 +72,7 @@ export class Registers {
   readonly #assertions: Assertions;
   /** Counts the voter lists. */
   #lists = 1;
-  /** The list's TTL limit, or the longest TTL of a value under this list. Only held values obey the limit. */
+  /** The list's TTL limit, or the longest TTL that was proposed under this list. Only held values obey the limit. */
   #longestSeconds = FIRST_LONGEST_S;
   /** The highest offer that this voter has taken from each proposer under this list. Bounded by `MAX_OFFERERS`. */
   readonly #taken = new Map<string, Ballot>();
@@ -97,6 +97,8 @@ export class Registers {
     const { kind, key, ballot } = step;
     const register = this.table.get(key);
     if (kind === 'look') return this.#tell(step, register);
+    // Even a value that this voter refuses may be on another voter, so its abort must be remembered for that long.
+    this.#noteTtlOf(step.decided);
     const promised = register?.promised ?? this.table.floor;
     const order = compareVersions(ballot, promised);
     if (kind === 'offer' && order <= 0) return this.#mayHaveTaken(ballot) ? { kind: 'refused', promised } : DECLINED;
@@ -104,6 +106,10 @@ export class Registers {
     if (order < 0) return this.#refuse(register);
     if (kind === 'accept') return this.#accept(step, register);
     return kind === 'offer' ? this.#consider(step, register, mayTakeOffer) : this.#prepare(step, register);
+  }
+
+  #noteTtlOf(decided: Decided | undefined): void {
+    if (decided?.holdSeconds !== undefined) this.#longestSeconds = Math.max(this.#longestSeconds, decided.ttlSeconds);
   }
 
   #refuse(register: Register | undefined): StepResult {
@@ -306,7 +312,7 @@ export class Registers {
 
   #set(register: Register, ballot: Ballot, decided: Decided | undefined): boolean {
     if (!this.#assertions.holds(!isAltered(register.decided, decided), 'a decided value never changes')) return false;
-    this.#longestSeconds = Math.max(this.#longestSeconds, decided?.holdSeconds === undefined ? 0 : decided.ttlSeconds);
+    this.#noteTtlOf(decided);
     register.accepted = ballot;
     register.source = this.#lists;
     register.longestSeconds = Math.max(register.longestSeconds, this.#longestSeconds);

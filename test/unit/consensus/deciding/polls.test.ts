@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Polls } from '../../../../src/consensus/deciding/polls.js';
 import { ClusterClock } from '../../../../src/ports/cluster-clock.js';
 import { measuredPeers } from '../../../support/measured-peers.js';
@@ -199,7 +199,12 @@ test.each([
     { kind: 'refused', promised: ballot(1), isBusy: true },
   ],
   ['not busy if the voters wait for a TTL limit', refuses(1), refuses(1), { kind: 'refused', promised: ballot(1) }],
-  ['full rather than silent', says({ kind: 'full' }), unreachable, { kind: 'full', withoutValue: [expect.anything()] }],
+  [
+    'full rather than silent',
+    says({ kind: 'full' }),
+    unreachable,
+    { kind: 'full', voters: { withoutValue: [expect.anything()] } },
+  ],
   ['unsaved if a majority cannot save', says({ kind: 'unsaved' }), says({ kind: 'unsaved' }), { kind: 'unsaved' }],
   ['silent if only a minority cannot save', says({ kind: 'unsaved' }), unreachable, { kind: 'silent' }],
   ['silent if a reply has too many results', () => ({ results: [TOLD, TOLD] }), unreachable, { kind: 'silent' }],
@@ -256,4 +261,41 @@ test('a voter that is further away is asked last, even if it is never late', asy
   const { time, poll, requests } = polling({ b: (steps) => time.sleep(40).then(() => says(TOLD)(steps)) });
   for (let round = 0; round < 5; round++) await poll().then(() => time.run(100));
   expect(requests.slice(3)).toEqual(['c: k', 'c: k']);
+});
+
+describe('after a value has found no room', () => {
+  const value = (ms) => ({ version: ballot(ms), former: [], ttlSeconds: 60, expiresAtMs: 60_000, untilMs: 60_000 });
+  const voteFor = (ms, extras = {}) => ({ kind: 'told', accepted: ballot(ms), decided: value(ms), ...extras });
+  const OVERSIZED = voteFor(20, { held: value(10), fenceMs: 5 });
+
+  /** Voter a refuses the value. Returns the last voter's answer to the next `prepare`, as the proposer sees it. */
+  async function lastAnswer(last, refusal = { hasLearned: true }, ids = ['a', 'b']) {
+    let replies = { a: says({ kind: 'full' }, refusal), b: says({ kind: 'accepted' }), c: unreachable };
+    const voters = Object.fromEntries(ids.map((id) => [id, (steps) => replies[id](steps)]));
+    const { time, polls } = polling(voters, 'outsider', ids);
+    const ask = async (kind, options = {}) => {
+      const asking = polls.ask({ kind, key: 'k', ballot: ballot(30) }, options);
+      await time.run(10);
+      return asking;
+    };
+    const { voters: fullVoters } = await ask('accept');
+    replies = { a: says(voteFor(10)), b: says(last), c: unreachable };
+    return (await ask('prepare', { fullVoters })).told.at(-1);
+  }
+
+  test('a poll hides the vote for it if half of the voters are full, but not the stored value or the fence', async () => {
+    expect(await lastAnswer(OVERSIZED)).toEqual({ kind: 'told', held: value(10), fenceMs: 5 });
+  });
+
+  test('it shows a value that is stored, or that the full voters have too', async () => {
+    for (const vote of [voteFor(20, { isDecided: true }), voteFor(10)]) expect(await lastAnswer(vote)).toEqual(vote);
+  });
+
+  test('it shows the vote if no full voter has learned from the earlier lists', async () => {
+    expect(await lastAnswer(OVERSIZED, {})).toEqual(OVERSIZED);
+  });
+
+  test('it shows the vote if the other voters may have decided it', async () => {
+    expect(await lastAnswer(OVERSIZED, { hasLearned: true }, ['a', 'b', 'c'])).toEqual(OVERSIZED);
+  });
 });
