@@ -24,7 +24,7 @@ const SAME_WAIT_MS = 1000;
 /**
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
  * - `refused`: a voter has promised a higher ballot, or wants a later attempt. `isBusy` is set if the poll failed only
- *   because voters have used up their budget for registers.
+ *   because voters have used up their budget for registers. `fullVoters` is set if another voter had no room.
  * - `full`: too many voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
@@ -35,12 +35,15 @@ const SAME_WAIT_MS = 1000;
  */
 export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
-  | { readonly kind: 'refused'; readonly promised: Ballot; readonly isBusy?: true }
+  | { readonly kind: 'refused'; readonly promised: Ballot; readonly isBusy?: true; readonly fullVoters?: FullVoters }
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
-  | { readonly kind: 'full'; readonly voters: FullVoters }
+  | { readonly kind: 'full'; readonly fullVoters: FullVoters }
   | { readonly kind: 'unsaved' | 'lacking' | 'silent' | 'none' };
 
-/** The voters that lack a value for which too few had room. */
+/**
+ * The voters that lack a value for which some had no room. Any refusal counts, because a full voter that lacks a part of
+ * a queue only asks for a later attempt.
+ */
 export interface FullVoters {
   /** Those that have refused it, and then those that haven't answered. */
   readonly withoutValue: readonly VoterLink[];
@@ -95,9 +98,9 @@ class Poll implements Asking {
   #complete = 0;
   #declined = 0;
   #promised: Ballot | undefined;
-  readonly #fullVoters: VoterLink[] = [];
+  readonly #full: VoterLink[] = [];
   #hasFullVoterLearned = false;
-  #refusals = 0;
+  readonly #refusing: VoterLink[] = [];
   /** Number of voters that have refused because they have no memory for the key's register. */
   #busy = 0;
   /** Number of voters that haven't answered `unsaved`. */
@@ -136,7 +139,7 @@ class Poll implements Asking {
    * that ballot too.
    */
   get #isStuck(): boolean {
-    if (this.#refusals === this.#busy || this.#asked < this.#links.length) return false;
+    if (this.#refusing.length === this.#busy || this.#asked < this.#links.length) return false;
     return this.#votes + this.#pending.filter((link) => !link.isSilent).length < this.#rules.needed;
   }
 
@@ -230,14 +233,14 @@ class Poll implements Asking {
   }
 
   /** A busy voter names the step's own ballot. So does a voter that waits for a TTL limit, but it asks for no pause. */
-  #addRefusal({ pauseMs }: VoterLink, promised: Ballot): void {
+  #addRefusal(link: VoterLink, promised: Ballot): void {
     this.#promised = higher(this.#promised, promised);
-    this.#refusals++;
-    if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
+    this.#refusing.push(link);
+    if (link.pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
 
   #addFull(link: VoterLink): void {
-    this.#fullVoters.push(link);
+    this.#full.push(link);
     this.#hasFullVoterLearned ||= link.hasLearned;
   }
 
@@ -262,17 +265,21 @@ class Poll implements Asking {
     return { kind: 'majority', told, holders: this.holders };
   }
 
-  get #full(): PollOutcome {
-    const withoutValue = [...this.#fullVoters, ...this.#unanswered];
-    const isHalf = this.#hasFullVoterLearned && this.#fullVoters.length >= overlapOf(this.#links.length);
-    return { kind: 'full', voters: { withoutValue, half: isHalf ? this.#fullVoters : undefined } };
+  get #fullVoters(): FullVoters | undefined {
+    if (this.#full.length === 0) return undefined;
+    const refusing = [...this.#full, ...this.#refusing];
+    const isHalf = this.#hasFullVoterLearned && refusing.length >= overlapOf(this.#links.length);
+    return { withoutValue: [...refusing, ...this.#unanswered], half: isHalf ? refusing : undefined };
   }
 
   get #failure(): PollOutcome {
     if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
-    if (this.#promised !== undefined)
-      return { kind: 'refused', promised: this.#promised, ...(this.#isBusy && { isBusy: true }) };
-    if (this.#waiting === 0 && this.#fullVoters.length > 0) return this.#full;
+    const fullVoters = this.#fullVoters;
+    if (this.#promised !== undefined) {
+      const details = { ...(this.#isBusy && ({ isBusy: true } as const)), ...(fullVoters && { fullVoters }) };
+      return { kind: 'refused', promised: this.#promised, ...details };
+    }
+    if (this.#waiting === 0 && fullVoters !== undefined) return { kind: 'full', fullVoters };
     if (this.#waiting === 0) return { kind: this.#mayMissValue ? 'lacking' : 'silent' };
     return {
       kind: 'waiting',

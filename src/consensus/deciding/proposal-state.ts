@@ -227,7 +227,7 @@ export class ProposalState {
    */
   heard(outcome: PollOutcome, list: VoterList | undefined): PollOutcome {
     if (outcome.kind === 'refused') this.lessons.above = outcome.promised;
-    if (outcome.kind === 'full') this.lessons.fullVoters = outcome.voters;
+    if ('fullVoters' in outcome) this.lessons.fullVoters = outcome.fullVoters;
     this.#isBusy = outcome.kind === 'refused' && outcome.isBusy === true;
     return outcome.kind === 'majority' && !this.isMajority(outcome, list) ? { kind: 'silent' } : outcome;
   }

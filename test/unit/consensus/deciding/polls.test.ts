@@ -190,7 +190,12 @@ test.each([
 test.each([
   ['silent if both other voters are unreachable', unreachable, unreachable, { kind: 'silent' }],
   ['refused with the highest promise', refuses(9), refuses(5), { kind: 'refused', promised: ballot(9) }],
-  ['refused rather than full', says({ kind: 'full' }), refuses(5), { kind: 'refused', promised: ballot(5) }],
+  [
+    'refused rather than full',
+    says({ kind: 'full' }),
+    refuses(5),
+    { kind: 'refused', promised: ballot(5), fullVoters: { withoutValue: [expect.anything(), expect.anything()] } },
+  ],
   ['busy if the voters have no memory for it', busy, busy, { kind: 'refused', promised: ballot(1), isBusy: true }],
   [
     'busy if a busy voter would complete the majority',
@@ -203,7 +208,7 @@ test.each([
     'full rather than silent',
     says({ kind: 'full' }),
     unreachable,
-    { kind: 'full', voters: { withoutValue: [expect.anything()] } },
+    { kind: 'full', fullVoters: { withoutValue: [expect.anything()] } },
   ],
   ['unsaved if a majority cannot save', says({ kind: 'unsaved' }), says({ kind: 'unsaved' }), { kind: 'unsaved' }],
   ['silent if only a minority cannot save', says({ kind: 'unsaved' }), unreachable, { kind: 'silent' }],
@@ -278,7 +283,7 @@ describe('after a value has found no room', () => {
       await time.run(10);
       return asking;
     };
-    const { voters: fullVoters } = await ask('accept');
+    const { fullVoters } = await ask('accept');
     replies = { a: says(voteFor(10)), b: says(last), c: unreachable };
     return (await ask('prepare', { fullVoters })).told.at(-1);
   }
@@ -298,4 +303,11 @@ describe('after a value has found no room', () => {
   test('it shows the vote if the other voters may have decided it', async () => {
     expect(await lastAnswer(OVERSIZED, { hasLearned: true }, ['a', 'b', 'c'])).toEqual(OVERSIZED);
   });
+});
+
+test('a voter that asks for a later attempt counts towards the half that lacks a value', async () => {
+  const later = says({ kind: 'refused', promised: ballot(1) });
+  const { poll } = polling({ a: says({ kind: 'full' }, { hasLearned: true }), b: later }, 'outsider', [...'abcd']);
+  const { kind, fullVoters } = (await poll()).outcome;
+  expect([kind, fullVoters.half.map(({ voter }) => voter.id)]).toEqual(['refused', ['a', 'b']]);
 });
