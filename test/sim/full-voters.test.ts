@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { MAX_VALUE_BYTES } from '../../src/basics/limits.js';
 import { SimDisk } from './world/node.js';
 import { at, Site } from './world/site.js';
 
@@ -74,6 +75,27 @@ test('a refused change stays refused after a long absence of the only voter that
   await site.run(30);
 
   for (const node of [large, small]) expect((await site.result(node.readOnQuorum('k'))).entry).toBeUndefined();
+});
+
+test('a value survives if the only voter that stores it has also voted for another large value', async () => {
+  const site = new Site();
+  const bytes = Buffer.alloc(0.6 * MAX_VALUE_BYTES);
+  const large = site.start('n1', 1, { seeds: [1], disk: new SimDisk() });
+  await site.run(20);
+  const { entry: old } = await changeOn(site, large, bytes);
+  const small = site.start('n2', 2, { seeds: [1], disk: new SimDisk(), config: SMALL });
+  await site.run(40);
+
+  const vote = () => large.core.cluster.registers.look('k').decided?.version.ms;
+  const unfinished = large.core.cluster.calls.writeIf('k', bytes, 60, { isData: true, sparesLock: true });
+  expect(await site.world.runUntil(() => vote() > old.version.ms, 2000)).toBe(true);
+  site.cut([2]);
+  await site.result(unfinished);
+  site.heal();
+
+  const create = small.core.cluster.calls.writeIf('k', Buffer.from('new'), 60, { ifNoneMatch: '*' });
+  expect(await site.result(create)).toMatchObject({ kind: 'unmet' });
+  expect(large.core.store.get('k')?.version).toEqual(old.version);
 });
 
 test.each([3, 5])('a write that most of %i voters have no room for can be read', async (size) => {

@@ -185,7 +185,12 @@ class SecondRound {
     const haveAllAnswered = this.#promises.told.length === voterCount;
     const mayGiveUp = haveAllAnswered && lessons.needsValue && !proposal.isConcluding && !mayTakeEffect;
     if (!mayGiveUp || !decided || decided !== newest) return undefined;
-    const isLost = lacksBytes(found, this.#clock.nowMs()) && !ports.registers.withValue(key, decided).bytes;
+    const nowMs = this.#clock.nowMs();
+    // A reply may have had no room for the stored bytes, beside those of a vote that was then hidden.
+    const isStored = ({ held }: Told): boolean =>
+      !!held && isSame(held.version, decided.version) && isLive(held, nowMs);
+    if (this.#promises.told.some(isStored)) return undefined;
+    const isLost = lacksBytes(found, nowMs) && !ports.registers.withValue(key, decided).bytes;
     return isLost ? decided : undefined;
   }
 

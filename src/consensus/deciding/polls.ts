@@ -1,5 +1,6 @@
 import { NO_BYTES } from '../../basics/entry.js';
 import { majorityOf, overlapOf } from '../../basics/majority.js';
+import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareVersions } from '../../basics/version.js';
 import { isAvailable } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
@@ -344,7 +345,9 @@ export class Polls {
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     const needed = majorityOf(list.voters.length);
     const wantsMore = (told: readonly Told[]): boolean => this.#wantsMore(step, told, needed);
-    const rules = { needed, isData, wantsMore, prefersMore, half: fullVoters?.half };
+    // Only for 0.10.0: `counted-locks` would take a hidden vote for a voter without a lock. A queue is no lock.
+    const half = fullVoters && (isReservedKey(step.key) || !this.countsLocks) ? fullVoters.half : undefined;
+    const rules = { needed, isData, wantsMore, prefersMore, half };
     const usual = this.#askingOrder(list);
     const first = fullVoters?.withoutValue;
     const order = first ? [...new Set([...first.filter((link) => usual.includes(link)), ...usual])] : usual;

@@ -274,10 +274,11 @@ describe('after a value has found no room', () => {
   const OVERSIZED = voteFor(20, { held: value(10), fenceMs: 5 });
 
   /** Voter a refuses the value. Returns the last voter's answer to the next `prepare`, as the proposer sees it. */
-  async function lastAnswer(last, refusal = { hasLearned: true }, ids = ['a', 'b']) {
+  async function lastAnswer(last, refusal = { hasLearned: true }, ids = ['a', 'b'], countsLocks = false) {
     let replies = { a: says({ kind: 'full' }, refusal), b: says({ kind: 'accepted' }), c: unreachable };
     const voters = Object.fromEntries(ids.map((id) => [id, (steps) => replies[id](steps)]));
-    const { time, polls } = polling(voters, 'outsider', ids);
+    const { time, polls, view } = polling(voters, 'outsider', ids);
+    view.countsLocks = countsLocks;
     const ask = async (kind, options = {}) => {
       const asking = polls.ask({ kind, key: 'k', ballot: ballot(30) }, options);
       await time.run(10);
@@ -298,6 +299,10 @@ describe('after a value has found no room', () => {
 
   test('it shows the vote if no full voter has learned from the earlier lists', async () => {
     expect(await lastAnswer(OVERSIZED, {})).toEqual(OVERSIZED);
+  });
+
+  test('it shows the vote while the votes for locks are counted', async () => {
+    expect(await lastAnswer(OVERSIZED, { hasLearned: true }, ['a', 'b'], true)).toEqual(OVERSIZED);
   });
 
   test('it shows the vote if the other voters may have decided it', async () => {
