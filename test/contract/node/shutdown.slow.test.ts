@@ -106,6 +106,8 @@ test('a stuck upload is cut off at the drain timeout', async () => {
 
 test('a stopping node finishes a write in flight before it announces its leave, and rejects new work', async () => {
   const { node, client, put } = await startWrite({ drainTimeoutMs: 60_000 });
+  // Otherwise the node could hand its vote to the fake peer, whose ACK names no voter list and then wouldn't count.
+  peer.isMute = true;
   const stopped = node.stop();
 
   const unready = await ask(node.port, 'GET', '/readyz?verbose');
@@ -121,6 +123,7 @@ test('a stopping node finishes a write in flight before it announces its leave, 
   expect(peer.received.map(({ type }) => type)).not.toContain('LEAVE');
   peer.acknowledge(put);
   expect(statusOf(await client.answer())).toBe(201);
+  peer.isMute = false;
   await stopped;
   expect(peer.received.at(-1)).toMatchObject({ type: 'LEAVE', from: node.nodeId });
   expect(await isRefused(node.port)).toBe(true);

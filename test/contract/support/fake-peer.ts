@@ -72,12 +72,12 @@ export class FakePeer {
     }
   }
 
-  /** Answers a PUTS message with an ACK. */
+  /** Answers a PUTS message with an ACK, and the copies that the node has resent. */
   acknowledge(puts: GossipBody): void {
     const sent = { from: this.id, to: String(puts['from']), timestampS: Math.floor(Date.now() / 1000) };
-    this.#responses
-      .get(puts)
-      ?.end(encodeAnswer({ type: 'ACK', ...sent, messageId: String(puts['message_id']), key: '' }));
+    const ack = encodeAnswer({ type: 'ACK', ...sent, messageId: String(puts['message_id']), key: '' });
+    for (const copy of this.received)
+      if (copy['message_id'] === puts['message_id']) this.#responses.get(copy)?.end(ack);
   }
 
   #replica(body: Uint8Array, res: ServerResponse): void {
